@@ -1,8 +1,8 @@
 # The behaviour that all clients share. tests/store/tests/clients runs each scenario through each driver (README.md).
 #
 # A scenario gets a new cluster in each of its `modes` (default: leaderless and leader), and a client that is given the
-# address of every node. A tap stands before each node of an open cluster. It records the calls, can spoil them, and
-# makes the pages of listings three keys long.
+# address of every node. A tap stands before each node of an unsecured cluster. It records the calls, can spoil them,
+# and makes the pages of listings three keys long.
 #
 #   cluster   nodes (3), zones, flags, closed, without_ring, and own_addresses: taps (default), silent, foreign or swapped
 #   connect   more fields for `connect`; `given` is the number of addresses, and `environment` is that of the driver

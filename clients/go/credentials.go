@@ -138,7 +138,7 @@ func (f followingTLS) ClientHandshake(ctx context.Context, _ string, raw net.Con
 	config := &tls.Config{RootCAs: f.from.reload().roots, ServerName: nodeName, MinVersion: tls.VersionTLS13}
 	conn, info, err := grpccredentials.NewTLS(config).ClientHandshake(ctx, nodeName, raw)
 	if _, isClearText := errors.AsType[tls.RecordHeaderError](err); isClearText {
-		err = errors.New("the node speaks no TLS, so its cluster is open and needs no credentials")
+		err = errors.New("the node speaks no TLS, so its cluster is unsecured and needs no credentials")
 	} else if _, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err); isUntrusted {
 		err = fmt.Errorf("%w; check the clock, and that ca.crt is of this cluster", err)
 	}

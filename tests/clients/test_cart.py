@@ -126,7 +126,7 @@ def test_a_folder_from_before_a_new_ca_still_works(tmp_path: Path) -> None:
         early = shutil.copytree(tmp_path / USER, tmp_path / "early")
         changed = MANIFEST.replace("mode: Required", "mode: Required\n    caGeneration: 2")
         (tmp_path / "cluster.yaml").write_text(changed)
-        up.await_line("all nodes use the newest keys")
+        up.await_line("all nodes use the newest credentials")
         assert (early / "ca.crt").read_text() not in (tmp_path / USER / "ca.crt").read_text()
         with shop(tmp_path, port + 40, DRIFTKV_CREDENTIALS=str(early)) as url:
             assert visit(f"{url}/carts/ada/add", product="tea").counts() == {"tea": 1}

@@ -6,7 +6,7 @@ import { changeMapsAndCounters, putGetAndDelete, seeTheRing } from "./stories/lo
 import { tourWithoutALeader } from "./stories/tour.js";
 import { stage } from "./support/scene.js";
 
-const test = stage("on a closed cluster", {
+const test = stage("on a secured cluster", {
   replicas: 4,
   zones: ["a", "b", "c", "d"],
   security: { mode: "Required" },

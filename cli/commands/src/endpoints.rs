@@ -101,7 +101,7 @@ impl Endpoints {
         };
         if let Some(folder) = file.credentials.as_ref().filter(|_| connector.credentials().is_none()) {
             let folder = data.join(folder);
-            let hint = "This cluster is closed. Only the account that runs `driftkv up` can read that folder.\n\
+            let hint = "This cluster is secured. Only the account that runs `driftkv up` can read that folder.\n\
                         Others give --credentials a copy of users/NAME.";
             let found = credentials(&folder).map_err(|failure| failure.hint(hint))?;
             program::use_credentials(&folder);

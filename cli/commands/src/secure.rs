@@ -39,7 +39,7 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
     let manifest = manifest.map_err(|error| Failure::usage(error.to_string()).hint(UNCHANGED))?;
     let Some(spec) = &manifest.spec.security else {
         return Err(Failure::usage(format!("{file} has no `security`")).hint(
-            "`security: {}` under `spec` asks for a closed cluster with one user. To open a closed cluster,\n\
+            "`security: {}` under `spec` asks for a secured cluster with one user. To turn security off,\n\
              set `mode: Optional` there, and later `mode: Disabled`. Nothing was changed.",
         ));
     };
@@ -89,8 +89,8 @@ async fn first(
 ) -> Result<(State, Vec<Node>), Failure> {
     let (name, out) = (&manifest.metadata.name, args.out.display());
     if spec.mode == SecurityMode::Disabled {
-        return Err(Failure::usage(format!("{out} has no keys, and `mode: Disabled` needs none"))
-            .hint("To open a closed cluster, give --out the directory of its keys. Nothing was changed."));
+        return Err(Failure::usage(format!("{out} has no credentials, and `mode: Disabled` needs none"))
+            .hint("To turn security off, give --out the directory of its credentials. Nothing was changed."));
     }
     let new = State::first(name, spec, &[])?;
     if named.is_empty() {
@@ -98,15 +98,17 @@ async fn first(
     }
     let nodes = nodes::ask(&new, named, manifest.spec.replicas).await?;
     if let Some(node) = nodes.iter().find(|node| matches!(node.found, Found::OtherCredentials)) {
-        return Err(Failure::usage(format!("{} has keys already, and they are not in {out}", node.name)).hint(format!(
+        let why = format!("{} has credentials already, and they are not in {out}", node.name);
+        return Err(Failure::usage(why).hint(format!(
             "Give --out the directory with their {KEYS_FILE}. If that is lost for good, run this without --endpoint.\n\
              That makes a new CA and new tokens, and requests fail until all nodes and applications have them.\n{UNCHANGED}"
         )));
     }
     if !nodes.iter().any(|node| matches!(node.found, Found::Unsecured)) {
-        return Err(Failure::unavailable("no node answers, so it is unknown whether they have keys or clients").hint(
-            "For a cluster that does not run yet, leave out --endpoint and DRIFTKV_ENDPOINTS. Nothing was changed.",
-        ));
+        return Err(Failure::unavailable("no node answers, so it is unknown whether they have credentials or clients")
+            .hint(
+                "For a cluster that does not run yet, leave out --endpoint and DRIFTKV_ENDPOINTS. Nothing was changed.",
+            ));
     }
     check_mode(SecurityMode::Disabled, spec.mode)?;
     let mut state = State::first(name, spec, &nodes)?;
@@ -120,7 +122,7 @@ async fn first(
 fn kept_admin_token(file: &Path) -> Result<String, Failure> {
     let token = connector::admin_token(file)?;
     admins::tokens(vec![token.clone().into_bytes()], &[]).map_err(|why| {
-        Failure::usage(format!("closed nodes would refuse --admin-token-file {}: {why}", file.display())).hint(
+        Failure::usage(format!("secured nodes would refuse --admin-token-file {}: {why}", file.display())).hint(
             "Write a new token into that file and into those of the nodes, which need no restart for it.\n\
              `openssl rand -hex 32` makes one. Nothing was changed.",
         )
@@ -137,7 +139,7 @@ fn check_credentials(out: &Path, last: &State, spec: &SecuritySpec, nodes: &[Nod
     if !is_foreign || [CA, ACCESS].into_iter().all(|name| before.get(name) == after.get(name)) {
         return Ok(());
     }
-    Err(Failure::usage(format!("no node uses the keys in {}", out.display())).hint(format!(
+    Err(Failure::usage(format!("no node uses the credentials in {}", out.display())).hint(format!(
         "Give --out the newest directory of this cluster. If it is that one, and the nodes lack its files or their\n\
          certificate has ended, run this once without --endpoint and copy the folder `node`. {UNCHANGED}"
     )))
@@ -147,10 +149,10 @@ fn check_credentials(out: &Path, last: &State, spec: &SecuritySpec, nodes: &[Nod
 fn check_mode(now: SecurityMode, wanted: SecurityMode) -> Result<(), Failure> {
     let message = match (now, wanted) {
         (SecurityMode::Disabled, SecurityMode::Required) => {
-            "the cluster is open, and `Required` would cut off its clients"
+            "the cluster is unsecured, and `Required` would cut off its clients"
         }
         (SecurityMode::Required, SecurityMode::Disabled) => {
-            "the cluster is closed, and is opened only through `Optional`"
+            "the cluster is secured, and security is turned off only through `Optional`"
         }
         _ => return Ok(()),
     };
@@ -161,8 +163,9 @@ fn check_mode(now: SecurityMode, wanted: SecurityMode) -> Result<(), Failure> {
 /// Refuses a directory that is not for these credentials.
 fn check_ours(out: &Path) -> Result<(), Failure> {
     if out.join(cluster_file::NAME).exists() {
-        return Err(Failure::usage(format!("{} is a data directory of `driftkv up`", out.display()))
-            .hint("`driftkv up` keeps its keys itself, and follows `security` in its manifest. Nothing was changed."));
+        return Err(Failure::usage(format!("{} is a data directory of `driftkv up`", out.display())).hint(
+            "`driftkv up` keeps its credentials itself, and follows `security` in its manifest. Nothing was changed.",
+        ));
     }
     let ours = [KEYS_FILE, store::STEP, store::NODE, store::ADMIN, store::USERS];
     let is_used = store::is_used(out);
@@ -176,8 +179,10 @@ fn check_ours(out: &Path) -> Result<(), Failure> {
         && !out.join(LOCK).exists()
         && !out.join(store::GENERATION).exists()
     {
-        return Err(Failure::usage(format!("{}: this directory holds other things than keys", out.display()))
-            .hint("Give --out the directory of the keys, or one that is empty or absent. Nothing was changed."));
+        return Err(Failure::usage(format!("{}: this directory holds other things than credentials", out.display()))
+            .hint(
+                "Give --out the directory of the credentials, or one that is empty or absent. Nothing was changed.",
+            ));
     }
     Ok(())
 }

@@ -44,7 +44,7 @@ use resume::Resumed;
 use secured::Security;
 
 const BASE_PORT_DEFAULT: u16 = driftkv_proto::CLIENT_PORT;
-const UNSECURED: &str = "the cluster is open: every account on this machine can read and write\n";
+const UNSECURED: &str = "the cluster is unsecured: every account on this machine can read and write\n";
 
 /// Runs the command until a signal comes.
 pub async fn run(args: &UpArgs) -> Result<(), Failure> {

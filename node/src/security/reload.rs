@@ -26,7 +26,7 @@ use super::{Era, Report, Security, Shared, State, lock};
 use crate::api::admin::Gate;
 use crate::config::Config;
 
-/// The file in a data directory that says that its node must not start open.
+/// The file in a data directory that says that its node must not start unsecured.
 pub const SECURED_MARKER: &str = "closed";
 const READ_EVERY: Duration = Duration::from_secs(1);
 const EXTERNAL: [&str; 2] = [EXTERNAL_CERTIFICATE, EXTERNAL_KEY];
@@ -68,14 +68,14 @@ pub fn start(config: &Config, gate: &Gate) -> Result<Option<Reloader>, String> {
     }
     if config.data.join(SECURED_MARKER).exists() {
         return Err(format!(
-            "the data in {} belongs to a closed cluster, so the node needs --security-dir (spec.security in a manifest). \
-             To open the cluster, run it in the mode Optional first",
+            "the data in {} belongs to a secured cluster, so the node needs --security-dir \
+             (spec.security in a manifest). To turn security off, run it in the mode Optional first",
             config.data.display()
         ));
     }
     if ![config.listen_client, config.listen_peer, config.listen_admin].iter().all(|port| port.ip().is_loopback()) {
         tracing::warn!(
-            "this node is open: anyone who reaches it can read and write everything; --security-dir closes it"
+            "this node is unsecured: anyone who reaches it can read and write everything; --security-dir secures it"
         );
     }
     Ok(None)

@@ -43,14 +43,14 @@ pub async fn connector(site: &Site, cluster: &Cluster, port: Port, user: Option<
     match (read_admin(site, &name).await, required) {
         (Ok(content), Some(_)) if !content.contains_key(CA) => {
             let message =
-                format!("{} is closed, but the Secret {name} has no {CA}, so no node was asked", cluster.name);
+                format!("{} is secured, but the Secret {name} has no {CA}, so no node was asked", cluster.name);
             Err(Failure::new(Exit::Unavailable, message).hint(format!("`{}` shows why.", program::command("status"))))
         }
         (Ok(content), _) => of_secret(&name, &content),
         (Err(failure), _) if port == Port::Admin || !failure.message.contains(NOT_ALLOWED) => Err(failure),
         (Err(_), None) => Ok(Connector::default()),
         (Err(failure), Some(security)) => Err(failure.hint(format!(
-            "{0} is closed, so you need a token. If you may read the Secret {0}-user-NAME, add --as-user NAME.\n\
+            "{0} is secured, so you need a token. If you may read the Secret {0}-user-NAME, add --as-user NAME.\n\
              Otherwise ask for the right to get one of these Secrets. {1}",
             cluster.name,
             users(&security)
@@ -61,7 +61,9 @@ pub async fn connector(site: &Site, cluster: &Cluster, port: Port, user: Option<
 async fn of_user(site: &Site, cluster: &Cluster, user: &str) -> Result<Connector, Failure> {
     check_name("a user", user)?;
     let Some(security) = cluster.security() else {
-        return Err(Failure::usage(format!("{} is open and has no users", cluster.name)).hint("Leave --as-user out."));
+        return Err(
+            Failure::usage(format!("{} is unsecured and has no users", cluster.name)).hint("Leave --as-user out.")
+        );
     };
     if !security.users.iter().any(|known| known.name == user) {
         return Err(Failure::usage(format!("{} has no user {user}", cluster.name)).hint(users(&security)));

@@ -76,7 +76,7 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
             call(&format!("create {what}"), api.create(&PostParams::default(), &object)).await?;
             print(format!("Created {what}, from backup {backup}.\n"))?;
             if object.data.pointer("/spec/security/mode") != Some(&json!("Required")) {
-                note(&format!("{name} is not closed, because its original was not when the backup was taken."));
+                note(&format!("{name} is not secured, because its original was not when the backup was taken."));
             }
         }
     }

@@ -185,7 +185,8 @@ impl World {
     pub fn follow_advice(&mut self) {
         for cluster in self.all(CLUSTERS) {
             let said = text(&condition(&cluster, "Degraded")["message"]);
-            let command = said.split_once("delete pvc data-").filter(|_| said.contains("while the cluster was closed"));
+            let command =
+                said.split_once("delete pvc data-").filter(|_| said.contains("while the cluster was secured"));
             if let Some((pod, _)) = command.and_then(|(_, rest)| rest.split_once(' ')) {
                 self.delete(CLAIMS, &format!("data-{pod}"));
                 self.delete(PODS, pod);

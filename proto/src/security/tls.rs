@@ -64,7 +64,7 @@ impl Tls {
                 if self.may_fall_back {
                     return Ok(Box::new(tcp(address).await?));
                 }
-                "the node speaks no TLS, so its cluster is open and needs no credentials".to_owned()
+                "the node speaks no TLS, so its cluster is unsecured and needs no credentials".to_owned()
             }
             Some(rustls::Error::InvalidCertificate(why)) => {
                 format!(

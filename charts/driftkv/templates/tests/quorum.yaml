@@ -1,4 +1,4 @@
-{{- /* `helm test`: a closed KVCluster of three nodes is made, written to and read from through quorums, and deleted with its data. */ -}}
+{{- /* `helm test`: a secured KVCluster of three nodes is made, written to and read from through quorums, and deleted with its data. */ -}}
 {{- $namespace := include "driftkv.testNamespace" . }}
 {{- $cluster := include "driftkv.testCluster" . }}
 {{- $name := printf "%s-test" (include "driftkv.name" . | trunc 58 | trimSuffix "-") }}

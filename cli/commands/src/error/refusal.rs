@@ -8,11 +8,11 @@ use crate::program;
 pub fn refusal_hint(refusal: Refusal) -> String {
     if program::is_plugin() {
         let status = program::command("status");
-        return format!("A change of the keys may not have reached all pods yet. `{status}` shows that.");
+        return format!("A change of the credentials may not have reached all pods yet. `{status}` shows that.");
     }
     let Some(folder) = program::credentials().map(|folder| folder.display()) else {
-        return "A closed cluster needs --credentials DIR: users/NAME or admin of `driftkv secure` or `driftkv up`, \
-                    or a mounted Secret.\nAn open cluster with an admin token needs --admin-token-file FILE."
+        return "A secured cluster needs --credentials DIR: users/NAME or admin of `driftkv secure` or `driftkv up`, \
+                    or a mounted Secret.\nAn unsecured cluster with an admin token needs --admin-token-file FILE."
             .to_owned();
     };
     match refusal {
@@ -29,7 +29,7 @@ pub fn refusal_hint(refusal: Refusal) -> String {
                  If the certificate has ended, `driftkv secure` renews it."
         ),
         Refusal::NoTls => "Leave out --credentials, and unset DRIFTKV_CREDENTIALS. No token was sent.\n\
-                               If the cluster should be closed, this node lacks --security-dir."
+                               If the cluster should be secured, this node lacks --security-dir."
             .to_owned(),
     }
 }

@@ -28,7 +28,8 @@ impl Run<'_> {
     /// All of it, in lines.
     pub fn text(&self) -> String {
         let keys = &self.state.keys;
-        let mut text = format!("keys of {} in {}: mode {:?}", self.state.cluster, self.out.display(), keys.mode());
+        let mut text =
+            format!("credentials of {} in {}: mode {:?}", self.state.cluster, self.out.display(), keys.mode());
         text += &format!(", certificate until {}\n", date(keys.certificate_ends_at()));
         if !self.changed.is_empty() {
             text += &format!("changed: {}\n", self.changed.join(", "));
@@ -38,7 +39,7 @@ impl Run<'_> {
         let steps = match keys.mode() {
             _ if self.nodes.is_empty() => self.to_start(),
             SecurityMode::Disabled if awaited.is_empty() => {
-                return text + "done: the cluster is open, and needs no keys\n";
+                return text + "done: the cluster is unsecured, and needs no credentials\n";
             }
             SecurityMode::Disabled => vec![
                 "Move the applications back to clear text, because their credentials will no longer work.".to_owned(),
@@ -50,12 +51,12 @@ impl Run<'_> {
         text.extend(steps.iter().map(|step| format!("  - {}\n", step.replace('\n', "\n    "))));
         if awaited.is_empty() && !self.nodes.is_empty() && !self.needs_another_run() {
             let what = if keys.mode() == SecurityMode::Required {
-                "the cluster is closed"
+                "the cluster is secured"
             } else {
-                "the cluster is not closed yet"
+                "the cluster is not secured yet"
             };
             text += &format!(
-                "done: all nodes use these keys, and {what}. Run this monthly, which renews the certificate.\n"
+                "done: all nodes use these credentials, and {what}. Run this monthly, which renews the certificate.\n"
             );
         }
         text
@@ -70,7 +71,7 @@ impl Run<'_> {
             _ if self.state.is_used_by(node) => return None,
             Found::Credentials { .. } | Found::Stopped => "it does not use the newest files yet",
             Found::Unsecured => "it speaks no TLS",
-            Found::OtherCredentials => "its certificate is of other keys, or has ended",
+            Found::OtherCredentials => "its certificate is of other credentials, or has ended",
             Found::OtherToken => "it refuses the admin token; its --admin-token-file must be node/accepted",
             Found::Unknown(why) => why.strip_prefix(&format!("{}: ", node.name)).unwrap_or(why),
         };
@@ -99,7 +100,8 @@ impl Run<'_> {
         let (state, mut steps) = (self.state, self.to_hand_out());
         let has_unsecured = self.nodes.iter().any(|node| matches!(node.found, Found::Unsecured));
         if self.nodes.iter().any(|node| matches!(node.found, Found::OtherCredentials)) {
-            let check = "Check that --out is the directory of this cluster. Other keys would cut off its applications.";
+            let check =
+                "Check that --out is the directory of this cluster. Other credentials would cut off its applications.";
             steps.insert(0, check.to_owned());
         }
         if is_waiting {
@@ -110,7 +112,7 @@ impl Run<'_> {
         }
         if has_unsecured && state.keys.mode() == SecurityMode::Required {
             steps.push(
-                "A node without TLS cannot talk to closed ones. If clients still use it, set `mode: Optional` first."
+                "A node without TLS cannot talk to secured ones. If clients still use it, set `mode: Optional` first."
                     .to_owned(),
             );
         }

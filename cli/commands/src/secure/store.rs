@@ -56,8 +56,11 @@ pub fn load(directory: &Path, cluster: &str, spec: &SecuritySpec) -> Result<Opti
         }
         Ok(Ok(state)) if state.cluster == cluster => return Ok(Some(state)),
         Ok(Ok(state)) => {
-            let message =
-                format!("{} has the keys of {}, and the manifest is of {cluster}", path.display(), state.cluster);
+            let message = format!(
+                "{} has the credentials of {}, and the manifest is of {cluster}",
+                path.display(),
+                state.cluster
+            );
             return Err(Failure::usage(message).hint("Each cluster needs a directory of its own. Nothing was changed."));
         }
         // The message of the error may quote a secret.

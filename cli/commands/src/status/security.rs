@@ -80,7 +80,7 @@ impl<'a> Summary<'a> {
                 "  the certificate is overdue for renewal, which {who} does; after its end, new connections fail"
             ));
         }
-        for (what, nodes) in [("modes", &self.modes), ("keys", &self.folders)] {
+        for (what, nodes) in [("modes", &self.modes), ("credentials", &self.folders)] {
             let places: Vec<String> = nodes.iter().map(|(it, names)| format!("{it} at {}", names.join(", "))).collect();
             lines.extend((places.len() > 1).then(|| format!("  the {what} differ: {}", places.join("; "))));
         }
@@ -152,7 +152,7 @@ mod tests {
             "security: Optional; callers without a token can read and write; certificate until 1970-01-02",
             "  the certificate is overdue for renewal, which `driftkv secure` does; after its end, new connections fail",
             "  the modes differ: Optional at b; Required at a",
-            "  the keys differ: aa at a; bb at b",
+            "  the credentials differ: aa at a; bb at b",
             "  b does not use all of its folder: tls.crt is cut short",
             "  token 2 of shop: used 20s ago, 2 open sessions",
             "  without a token: 10.0.0.7, served 20s ago",

@@ -48,10 +48,12 @@ impl Security {
             let state = stored.ok().flatten();
             let is_required = state.as_ref().is_some_and(|state| state.keys.mode() == SecurityMode::Required);
             if is_required || plan.has_secured_node() {
-                let message =
-                    format!("{} holds a closed cluster, and this manifest would open it", plan.data().display());
+                let message = format!(
+                    "{} holds a secured cluster, and this manifest would turn security off",
+                    plan.data().display()
+                );
                 return Err(Failure::usage(message).hint(
-                    "Give -f the manifest that has `security`. To open the cluster, first run it once with\n\
+                    "Give -f the manifest that has `security`. To turn security off, first run it once with\n\
                      `mode: Optional` under `security`. Nothing was started.",
                 ));
             }
@@ -92,8 +94,8 @@ impl Security {
             return super::UNSECURED.to_owned();
         };
         let what = match state.keys.mode() {
-            SecurityMode::Required => "the cluster is closed: callers need TLS and a token",
-            _ => "the cluster is not closed yet (Optional): callers without a token can read and write",
+            SecurityMode::Required => "the cluster is secured: callers need TLS and a token",
+            _ => "the cluster is not secured yet (Optional): callers without a token can read and write",
         };
         let users: Vec<String> =
             state.keys.user_files("", 0).into_keys().map(|name| format!("{USERS}/{name}")).collect();
@@ -113,12 +115,12 @@ impl Security {
             sleep(if is_switching { SWITCH } else { TICK }).await;
             match file.as_mut().and_then(|file| file.change(plan, self.state.is_some())) {
                 Some(Ok(spec)) => self.spec = spec,
-                Some(Err(why)) => say(&style::lines(&format!("the keys stay as they are: {why}\n"))),
+                Some(Err(why)) => say(&style::lines(&format!("the credentials stay as they are: {why}\n"))),
                 None => {}
             }
             let message = match self.step(plan, &mut is_awaited).await {
                 Ok(message) => message,
-                Err(failure) => format!("the keys cannot be changed yet: {failure}\n"),
+                Err(failure) => format!("the credentials cannot be changed yet: {failure}\n"),
             };
             if message != said {
                 say(&style::lines(&message));
@@ -144,12 +146,12 @@ impl Security {
         let changed = store::save(plan.data(), self.state.insert(next), &self.spec)?;
         *is_awaited = !is_same || !awaited.is_empty();
         Ok(match *is_awaited {
-            true if !changed.is_empty() => format!("keys have changed in {}\n", changed.join(", ")),
+            true if !changed.is_empty() => format!("credentials have changed in {}\n", changed.join(", ")),
             true if awaited.is_empty() => String::new(),
-            true => format!("waiting until the new keys are in use at {}\n", awaited.join(", ")),
+            true => format!("waiting until the new credentials are in use at {}\n", awaited.join(", ")),
             false => {
                 self.is_new = false;
-                self.message(plan) + "all nodes use the newest keys\n"
+                self.message(plan) + "all nodes use the newest credentials\n"
             }
         })
     }
@@ -199,7 +201,7 @@ impl Watched {
             _ if manifest.metadata.name != plan.name => Err(format!("{file} is now of another cluster")),
             spec if (spec.mode != SecurityMode::Disabled) == has_keys => Ok(spec),
             _ if has_keys => {
-                Err(format!("{file} would open the cluster, which needs `mode: Optional` and then a restart"))
+                Err(format!("{file} would turn security off, which needs `mode: Optional` and then a restart"))
             }
             _ => Err(format!("{file} turns TLS on, which needs a restart of `driftkv up`")),
         }))

@@ -39,6 +39,6 @@ impl Security {
 
 /// Why this build does not do what needs credentials.
 pub fn unable() -> Failure {
-    Failure::usage("this driftkv was built without the keys of closed clusters")
+    Failure::usage("this driftkv was built without the credentials of secured clusters")
         .hint("`make up` builds all of it, and so does `cargo build -p driftkv`. Nothing was started.")
 }

@@ -110,5 +110,5 @@ def _advice(details: str) -> str:
     if "CERTIFICATE_VERIFY_FAILED" in details:
         return "; check the clock, and that ca.crt is of this cluster"
     if "WRONG_VERSION_NUMBER" in details:
-        return "; the node speaks no TLS, so its cluster is open and needs no credentials"
+        return "; the node speaks no TLS, so its cluster is unsecured and needs no credentials"
     return ""

@@ -206,7 +206,7 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
         return BackupPlan::failure(&format!("{} has lost its volume meanwhile", member.name));
     }
     if recorded::is_secured_since(inputs, snapshots) {
-        return BackupPlan::failure("the cluster was closed while its snapshots were taken");
+        return BackupPlan::failure("the cluster was secured while its snapshots were taken");
     }
     let running = |message: &str| BackupPlan::say(Reason::BackupRunning, message);
     if let Some(obstacle) = obstacle.filter(|_| snapshots.is_empty() || inputs.is_paused() || inputs.is_asleep()) {

@@ -135,13 +135,13 @@ pub(super) fn advice(inputs: &Inputs<'_>, pod: &PodView) -> String {
         ),
         Some(_) if is_restore && pod.last_exit_code == Some(2) && !pod.has_folder => format!(
             " It refuses its settings, and its log says which (kubectl -n {namespace} logs {name} -c node --previous). \
-             If its copy is of a closed cluster, set spec.security.mode to Optional."
+             If its copy is of a secured cluster, set spec.security.mode to Optional."
         ),
         Some(_)
             if has_old_claim && inputs.is_outsider(pod.ordinal) && pod.last_exit_code == Some(2) && !pod.has_folder =>
         {
             format!(
-                " Its claim is left from an earlier node. If that left while the cluster was closed, its log says so \
+                " Its claim is left from an earlier node. If that left while the cluster was secured, its log says so \
              (kubectl -n {namespace} logs {name} -c node --previous), and it has handed over all its data. {}",
                 give_up(inputs, pod.ordinal)
             )

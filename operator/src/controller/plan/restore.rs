@@ -66,10 +66,12 @@ pub fn copied(inputs: &Inputs<'_>, backup: &str, unclaimed: &[u32], copies: &Sna
     check_settings(inputs, first, copies)?;
     let mode = first.spec.as_ref().and_then(|spec| spec.get("security")?.get("mode"));
     if mode.is_some_and(|mode| mode == "Required") && !spec.wants_credentials() {
-        return Err("its cluster was closed, and nodes refuse to serve such data without TLS. Delete this KVCluster, \
-                    which has no data, and create it with spec.security. To open the data, set spec.security.mode to \
-                    Optional instead, and to Disabled after the restore"
-            .to_owned());
+        return Err(
+            "its cluster was secured, and nodes refuse to serve such data without TLS. Delete this KVCluster, \
+                    which has no data, and create it with spec.security. To serve the data unsecured, set \
+                    spec.security.mode to Optional instead, and to Disabled after the restore"
+                .to_owned(),
+        );
     }
     if let Some(class) = spec.storage.class_name.as_ref().filter(|_| inputs.observed.has_class == Some(false)) {
         return Err(format!(

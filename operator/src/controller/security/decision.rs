@@ -125,8 +125,8 @@ fn without_credentials(
         Stored::Earlier => Err(Error::Declined {
             reason: Reason::WaitingForDeletion,
             why: format!(
-                "Secret {name} still exists from an earlier KVCluster of this name. The operator makes new keys once \
-                 it is deleted."
+                "Secret {name} still exists from an earlier KVCluster of this name. The operator makes new \
+                 credentials once it is deleted."
             ),
         }),
         _ if is_lost && asked <= had => Ok(Decision::Gone { ca_generation: had, why: gone(&name, stored, had) }),
@@ -171,8 +171,8 @@ fn is_dropped(cluster: &KVCluster, credentials: &ClusterCredentials) -> bool {
 
 /// Errors: the cluster is secured, and its spec says nothing about security.
 pub(super) fn refuse_dropped(cluster: &KVCluster, credentials: &ClusterCredentials) -> Result<(), Error> {
-    let why = "The cluster is closed, but its spec has no security. It stays closed, and only its certificate is \
-               renewed. If the CRD is older than the operator, upgrade it. To open the cluster, set \
+    let why = "The cluster is secured, but its spec has no security. It stays secured, and only its certificate is \
+               renewed. If the CRD is older than the operator, upgrade it. To turn security off, set \
                spec.security.mode to Disabled.";
     match is_dropped(cluster, credentials) {
         true => Err(Error::Declined { reason: Reason::SecurityDropped, why: why.to_owned() }),

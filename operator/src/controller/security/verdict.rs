@@ -46,16 +46,17 @@ fn unknown(reason: Reason, message: impl Into<String>) -> Verdict {
 pub(super) fn open() -> Verdict {
     no(
         Reason::Open,
-        "The cluster is open. Anyone who reaches it can read and write everything, in clear text. To close it, set \
-         spec.security.mode to Optional, and then to Required. If the manifest says so already, upgrade the CRD.",
+        "The cluster is unsecured. Anyone who reaches it can read and write everything, in clear text. \
+         To secure it, set spec.security.mode to Optional, and then to Required. If the manifest says so already, \
+         upgrade the CRD.",
     )
 }
 
 /// The cluster should have credentials, but has none yet.
 pub(super) fn waiting(cluster: &KVCluster) -> Verdict {
     match pause(cluster) {
-        Some(_) => no(Reason::Paused, "The cluster gets no keys while it has the annotation driftkv.io/paused."),
-        None => no(Reason::Closing, "The cluster gets its keys once the operator can list its pods."),
+        Some(_) => no(Reason::Paused, "The cluster gets no credentials while it has the annotation driftkv.io/paused."),
+        None => no(Reason::Closing, "The cluster gets its credentials once the operator can list its pods."),
     }
 }
 
@@ -97,13 +98,13 @@ pub(super) fn judge(
 
 fn opening(credentials: &ClusterCredentials, seen: &Seen<'_>) -> Verdict {
     if credentials.mode() == SecurityMode::Disabled {
-        return not_yet(Reason::Opening, "The cluster is being opened. Its pods are replaced by ones without TLS.");
+        return not_yet(Reason::Opening, "Security is being turned off. Its pods are replaced by ones without TLS.");
     }
     let hash = credentials.folder_hash();
     let has_confirmed = |name: &&str| seen.said.iter().any(|(node, said)| node == name && said.folder_hash == hash);
     let holders = seen.reports.iter().filter(|report| report.has_folder).map(|report| report.name.as_str());
     let awaited: Vec<&str> = holders.filter(|name| !has_confirmed(name)).collect();
-    let message = "The cluster is being opened. Its pods keep TLS until each node has run in the mode Optional.";
+    let message = "Security is being turned off. Its pods keep TLS until each node has run in the mode Optional.";
     match awaited.is_empty() {
         true => no(Reason::Opening, message),
         false => not_yet(Reason::Opening, format!("{message} Waiting for {}.", list(awaited))),

@@ -39,13 +39,13 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     all
 }
 
-/// Changes the manifest of a running `up`, and waits until its nodes use the keys that follow.
+/// Changes the manifest of a running `up`, and waits until its nodes use the credentials that follow.
 #[track_caller]
 fn change(up: &Up, manifest: &str) {
-    let count = || up.lines().iter().filter(|line| line.contains("all nodes use the newest keys")).count();
+    let count = || up.lines().iter().filter(|line| line.contains("all nodes use the newest credentials")).count();
     let before = count();
     fs::write(up.directory.path().join("cluster.yaml"), manifest).unwrap();
-    driftkv_harness::command::wait_for("the new keys", || {
+    driftkv_harness::command::wait_for("the new credentials", || {
         if count() > before { Ok(()) } else { Err(up.lines().join("\n")) }
     });
 }

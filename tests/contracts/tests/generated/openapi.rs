@@ -37,7 +37,7 @@ pub fn document() -> String {
             "title": "driftkv",
             "version": "1",
             "description": "Values and maps over HTTP, on the client port of any node. Each GET also answers HEAD. \
-                            Unknown and repeated query parameters are refused. Only closed clusters need a token.",
+                            Unknown and repeated query parameters are refused. Only secured clusters need a token.",
         },
         "security": [{}, {"token": []}],
         "paths": paths,

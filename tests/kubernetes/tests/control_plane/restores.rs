@@ -113,7 +113,7 @@ async fn closed(client: &Client) {
         let mut site = imported(client, namespace, &copies, |_| true).await;
         site.nodes.guard();
         site.create_with(IMAGES[0], json!({"restoreFrom": "monday"})).await;
-        refused(&site, "its cluster was closed").await;
+        refused(&site, "its cluster was secured").await;
         assert_eq!(sources(&site).await, "");
         if stays_closed {
             site.delete().await;

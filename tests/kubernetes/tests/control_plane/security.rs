@@ -85,7 +85,10 @@ async fn life(client: &Client, number: usize, fault: Fault, is_all: bool) -> Str
     if fault == Fault::Refusal(500) {
         trial.rules.nothing_leaked(&site).await;
     }
-    format!("a cluster was closed, got a new token and a new CA, and was opened, with {} times {fault}", trial.faults)
+    format!(
+        "a cluster was secured, got a new token and a new CA, and was unsecured again, with {} times {fault}",
+        trial.faults
+    )
 }
 
 fn names<T>(secrets: &BTreeMap<String, T>) -> String {

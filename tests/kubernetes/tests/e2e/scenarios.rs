@@ -71,7 +71,7 @@ pub const CLOSED: &[(&str, Scenario)] = &[
 pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("chaos: a 2-3 partition in siblings, a pause in hints, a new token", chaos::partition_and_pause),
     ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
-    ("a closed cluster: users, plugin, laboratory, backup", secured::used),
+    ("a secured cluster: users, plugin, laboratory, backup", secured::used),
     ("the shop: no item is lost in a cut and two rollouts", shop::shopping),
     ("members: scaling up and down under load", members::scaling),
     ("an export under load to S3, imported in another namespace", s3::exported_and_imported),

@@ -113,7 +113,7 @@ impl Stage {
     }
 
     pub async fn rotate(&mut self) {
-        let keyring = self.keyring.as_mut().expect("a closed cluster");
+        let keyring = self.keyring.as_mut().expect("a secured cluster");
         let (old_ca, old_token) = (keyring.current.ca_pem(), keyring.token(USER));
         (keyring.spec.ca_generation, keyring.spec.users[0].tokens) = (2, vec![2]);
         keyring.settle(&self.cluster).await;

@@ -13,7 +13,7 @@ fn every_command_works_without_a_flag_and_shows_no_secret() {
     let up = Up::start(&secured(3, SHOP));
     let (here, mut secrets) = (up.directory.path(), Secrets::default());
     secrets.note(&here.join(".driftkv"));
-    up.wait_for_line("the cluster is closed");
+    up.wait_for_line("the cluster is secured");
     up.wait_for_line("applications need users/shop");
     let done = |line: &str| {
         let outcome = up.driftkv(&words(line)).ended(0);
@@ -91,7 +91,7 @@ fn each_refusal_says_which_credentials_are_needed() {
 #[test]
 fn an_open_cluster_says_so_and_gets_no_token() {
     let up = Up::start(&manifest(3, ""));
-    up.wait_for_line("the cluster is open");
+    up.wait_for_line("the cluster is unsecured");
     up.driftkv(&["status"]).ended(0).shows(&["security: open"]);
     assert_eq!(up.driftkv(&words("status -o json")).json()["security"]["mode"], "open");
     assert!(!up.directory.path().join(".driftkv/keys.json").exists());

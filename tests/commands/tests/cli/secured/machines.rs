@@ -134,7 +134,7 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
         machines.start(index, KEYED);
     }
     machines.driftkv(&format!("bootstrap {} {ADMIN}", machines.all())).ended(0);
-    machines.follow(SHOP).shows(&["the cluster is closed"]);
+    machines.follow(SHOP).shows(&["the cluster is secured"]);
     copy(&machines.here().join("keys/users/shop"), &machines.here().join("first"));
     machines.put_as("first").ended(0);
 
@@ -149,7 +149,7 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
         let outcome = machines.secure(both, &first).ended(0).shows(&["awaited: n2"]);
         if outcome.text().matches("awaited").count() == 1 { Ok(()) } else { Err(outcome.text().to_owned()) }
     });
-    machines.driftkv(&format!("status {first} {ADMIN}")).ended(0).shows(&["the keys differ", "at n0, n1"]);
+    machines.driftkv(&format!("status {first} {ADMIN}")).ended(0).shows(&["the credentials differ", "at n0, n1"]);
     machines.nodes[2] = None;
     machines.secure(both, &first).ended(0).shows(&["awaited: n2"]);
     machines.secure(both, "").ended(0).shows(&["no --endpoint was given"]);
@@ -167,7 +167,7 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
     machines
         .driftkv(&format!("secure -f cluster.yaml --out stale {first}"))
         .ended(2)
-        .reports(&["no node uses the keys"]);
+        .reports(&["no node uses the credentials"]);
     assert!(read(machines.here().join("stale/keys.json")) == stale);
     machines.follow(&both.replace("[1, 2]", "[2]"));
     machines.put_as("first").ended(6);
@@ -177,7 +177,7 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
     machines
         .driftkv(&format!("secure -f cluster.yaml --out kesy {all}"))
         .ended(2)
-        .reports(&["has keys already", "Give --out"]);
+        .reports(&["has credentials already", "Give --out"]);
     assert!(!machines.here().join("kesy").exists());
     machines.driftkv("secure -f cluster.yaml --out kesy").ended(0);
     machines.driftkv(&format!("secure -f cluster.yaml --out kesy {all}")).ended(0).shows(&["Check that --out"]);
@@ -213,12 +213,12 @@ fn an_unsecured_cluster_is_secured_while_it_serves_and_opened_again() {
     machines.secure(&optional, &flags).ended(0).shows(&["it speaks no TLS", "one by one", KEYED]);
     (0..3).for_each(|index| machines.hand_to(index));
     machines.restart_one_by_one(KEYED);
-    machines.follow(&optional).shows(&["Give keys/users/shop", "set `mode: Required`", "not closed yet"]);
+    machines.follow(&optional).shows(&["Give keys/users/shop", "set `mode: Required`", "not secured yet"]);
     assert_eq!(read(machines.here().join("keys/admin/clear-text")).trim(), "false");
     machines.driftkv(&anonymous).ended(0);
     machines.driftkv(&format!("status {all} {old_admin}")).ended(0).shows(&["without a token: 127.0.0.1"]);
 
-    machines.follow(SHOP).shows(&["the cluster is closed"]);
+    machines.follow(SHOP).shows(&["the cluster is secured"]);
     machines.driftkv(&anonymous).ended(6);
     machines.driftkv(&format!("status {all} {ADMIN} {old_admin}")).ended(6);
     machines.put_as("keys/users/shop").ended(0);
@@ -228,7 +228,7 @@ fn an_unsecured_cluster_is_secured_while_it_serves_and_opened_again() {
     machines.follow(&optional);
     machines.secure(disabled, &all).ended(0).shows(&["one by one without --security-dir"]);
     machines.restart_one_by_one("");
-    machines.secure(disabled, &all).ended(0).shows(&["done: the cluster is open"]);
+    machines.secure(disabled, &all).ended(0).shows(&["done: the cluster is unsecured"]);
     machines.driftkv(&anonymous).ended(0);
     machines.check_secrets();
 }

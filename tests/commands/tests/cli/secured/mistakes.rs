@@ -95,7 +95,7 @@ fn wrong_input_leaves_nothing_behind() {
     assert_eq!(fs::read_dir(here).unwrap().count(), 0);
 
     fs::write(here.join("thesis.txt"), "mine").unwrap();
-    secure(here, &closed, "--out .").ended(2).reports(&["other things than keys"]);
+    secure(here, &closed, "--out .").ended(2).reports(&["other things than credentials"]);
     secure(here, &closed, "--out thesis.txt").ended(1).reports(&["thesis.txt"]);
     fs::write(here.join("cluster.json"), "{}").unwrap();
     secure(here, &closed, "--out .").ended(2).reports(&["data directory of `driftkv up`"]);
@@ -103,6 +103,6 @@ fn wrong_input_leaves_nothing_behind() {
 
     secure(here, &closed, "--out keys").ended(0);
     let before = content(here);
-    secure(here, &closed.replace("name: t", "name: u"), "--out keys").ended(2).reports(&["has the keys of t"]);
+    secure(here, &closed.replace("name: t", "name: u"), "--out keys").ended(2).reports(&["has the credentials of t"]);
     assert!(content(here) == before);
 }

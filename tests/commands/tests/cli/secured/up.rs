@@ -1,4 +1,4 @@
-//! Tests how `up` keeps the keys: while it runs, between starts, and in copies of its directory.
+//! Tests how `up` keeps the credentials: while it runs, between starts, and in copies of its directory.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -39,9 +39,9 @@ fn a_running_cluster_follows_its_manifest() {
 
     let keys = read(data.join("keys.json"));
     write(here, &secured(3, "users: [{nam"));
-    up.wait_for_line("the keys stay as they are");
+    up.wait_for_line("the credentials stay as they are");
     write(here, &manifest(3, ""));
-    up.wait_for_line("would open the cluster");
+    up.wait_for_line("would turn security off");
     assert_eq!(read(data.join("keys.json")), keys);
 
     let shop = |tokens: &str| format!("{{name: shop, write: [carts], tokens: {tokens}}}");
@@ -108,16 +108,16 @@ fn a_directory_is_closed_at_once_and_opened_only_through_optional() {
     let up = up.restart(|here| {
         let start = || run(&words("up -f cluster.yaml"), here, b"");
         write(here, &silent);
-        start().ended(2).reports(&["would open it", "`mode: Optional`"]);
+        start().ended(2).reports(&["would turn security off", "`mode: Optional`"]);
         fs::remove_file(here.join(".driftkv/keys.json")).unwrap();
-        start().ended(2).reports(&["would open it"]);
+        start().ended(2).reports(&["would turn security off"]);
         write(here, &secured(1, "mode: Optional"));
         start().ended(1).reports(&["keys.json is missing", "`caGeneration: 2`"]);
         write(here, &secured(1, "mode: Optional, caGeneration: 2"));
     });
-    up.wait_for_line("not closed yet");
+    up.wait_for_line("not secured yet");
     let up = up.restart(|here| write(here, &silent));
-    up.wait_for_line("the cluster is open");
+    up.wait_for_line("the cluster is unsecured");
     up.driftkv(&words(&anonymous)).ended(0);
     up.driftkv(&words("get k -b carts")).ended(0);
 }

@@ -116,7 +116,7 @@ impl Nodes {
         let mount = state.guards.mounts[state.at(address)?.0].clone();
         let refusal = |why: &str| NodeError(format!("{address}: {why}"));
         if is_closed && !tokens.is_empty() && speaker.trust.as_ref().is_none_or(|trust| trust.may_fall_back) {
-            state.breaches.push("the operator would send its token in clear text to a closed cluster".to_owned());
+            state.breaches.push("the operator would send its token in clear text to a secured cluster".to_owned());
         }
         match (&speaker.trust, &mount.folder) {
             (Some(trust), Some(folder)) => verify(&trust.ca, folder, tls::NODE_NAME).map_err(|why| refusal(&why))?,

@@ -36,7 +36,7 @@ pub async fn all(plane: &Plane) -> String {
     all_lost(plane, &client).await;
     restored(plane, &client).await;
     templated(&client).await;
-    "closed clusters were paused, slept, lost their keys, expired, met foreign Secrets and were made again".to_owned()
+    "secured clusters were paused, slept, lost their keys, expired, met foreign Secrets and were made again".to_owned()
 }
 
 fn users(shop: &[u32], others: &[&str]) -> Value {

@@ -84,7 +84,7 @@ fn change(site: &Site, security: Value) {
 }
 
 fn make_optional(site: &Site) {
-    is_secured(site, "False").expect("an open cluster says that it is open");
+    is_secured(site, "False").expect("an unsecured cluster says so");
     change(site, json!({"mode": "Optional"}));
     let (_, took) = hastened(site, "the user has a Secret", || {
         // The plugin must work while only some nodes speak TLS.
@@ -191,7 +191,7 @@ fn external(site: &Site, runtime: &Runtime) {
 pub fn unsecure(site: &Site) {
     change(site, json!({"mode": "Optional"}));
     change(site, json!({"mode": "Disabled"}));
-    let (_, took) = hastened(site, "the cluster is open", || {
+    let (_, took) = hastened(site, "the cluster is unsecured", || {
         let left = [secrets::read(site, "admin").remove("ca.crt"), secrets::read(site, "user-app").remove("token")];
         if left == [None, None] { Ok(()) } else { Err(site.seen()["status"].to_string()) }
     });
@@ -214,7 +214,7 @@ pub fn grown_on_an_old_claim(_: &Operator) {
     scale("4");
     let (advice, _) = eventually("the status names the old claim", PATIENCE, || {
         let conditions = site.seen()["status"]["conditions"].to_string();
-        let (_, rest) = conditions.split_once("while the cluster was closed").ok_or(&conditions)?;
+        let (_, rest) = conditions.split_once("while the cluster was secured").ok_or(&conditions)?;
         let (_, commands) = rest.split_once("replaced: ").ok_or(&conditions)?;
         Ok(commands.split_inclusive("--ignore-not-found").next().unwrap().to_owned())
     });

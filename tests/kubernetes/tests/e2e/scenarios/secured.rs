@@ -1,6 +1,6 @@
 //! Uses a new secured cluster as its people do: an application, the plugin, the laboratory and a backup.
 //! Invariant: nothing that people pass around contains a token or a private key.
-//! Not here: changing credentials while the cluster serves (`credentials`), and `helm test`, whose cluster is closed too (`chart`).
+//! Not here: changing credentials while the cluster serves (`credentials`), and `helm test`, whose cluster is secured too (`chart`).
 
 use serde_json::{Value, json};
 

@@ -114,7 +114,7 @@ async fn wrong_credentials_are_explained() {
     assert!(wrong_ca.contains("ca.crt is of this cluster"), "{wrong_ca}");
     eventually("the node reports it", async || closed.nodes[0].log().contains("UnknownCA").then_some(())).await;
     let needless = get(&open, keyring.connector("shop")).await.unwrap_err().to_string();
-    assert!(needless.contains("its cluster is open"), "{needless}");
+    assert!(needless.contains("its cluster is unsecured"), "{needless}");
     let of_a_node = Credentials::from_folder(keyring.folder("n0")).unwrap_err().to_string();
     assert!(of_a_node.contains("n0/token") && of_a_node.contains("users/NAME"), "{of_a_node}");
 }
