@@ -1,8 +1,8 @@
-//! Derives what each write of a key had seen. down(x) is x, everything that its context covers, and
-//! everything that those writes had seen. It follows from the values that clients really read, not
-//! from the store's clocks.
+//! Derives what each write of a key had seen. The *causal past* of a write is the write itself,
+//! everything that its context covers, and everything that those writes had seen. It follows from
+//! the values that clients really read, not from the store's clocks.
 //!
-//! Where nobody can know, `down` is lenient. It can excuse a read that misses a write, but never
+//! Where nobody can know, `causal_past` is lenient. It can excuse a read that misses a write, but never
 //! requires one; `certain` holds what is required.
 //! - A delete leaves no trace in a read, so any delete that had begun may have taken effect.
 //! - A write that replaced everything may have seen any write that began before it ended. It has
@@ -12,7 +12,7 @@
 //!   Whoever covers it has seen nothing through it that began later than that. If the write is
 //!   applied again after that, its value is there again.
 //! - A delete of everything whose outcome is unknown, or that was retried, may have removed
-//!   anything, but only at one moment for each attempt. So it is no part of `down`, and `indeterminate`
+//!   anything, but only at one moment for each attempt. So it is no part of `causal_past`, and `indeterminate`
 //!   judges what it explains.
 //!
 //! Contexts are not decoded, although a history keeps them all (`ctx_in.ctx`, `ctx_out`). Clients
@@ -74,7 +74,7 @@ pub(super) struct Read {
     /// The writes whose values it returned.
     pub(super) shown: Bits,
     /// What those writes had seen, and what deletes may have removed.
-    pub(super) down: Bits,
+    pub(super) causal_past: Bits,
     /// Whether one of the `late` deletes had begun, so that it may explain anything that is missing.
     pub(super) is_excusable: bool,
 }
@@ -199,7 +199,7 @@ impl Causes {
     }
 
     /// What `number` may have seen, itself included.
-    pub(super) fn down(&self, number: usize) -> Option<&Bits> {
+    pub(super) fn causal_past(&self, number: usize) -> Option<&Bits> {
         self.rows.get(number)
     }
 
@@ -216,14 +216,14 @@ impl Causes {
                 continue;
             }
             let mut shown = self.none();
-            let mut down = self.may_be_deleted(operation.end);
+            let mut causal_past = self.may_be_deleted(operation.end);
             for number in values.iter().filter_map(|value| self.numbers.get(value)) {
                 shown.insert(*number);
-                self.rows.get(*number).into_iter().for_each(|row| down.insert_all(row));
+                self.rows.get(*number).into_iter().for_each(|row| causal_past.insert_all(row));
             }
             let Operation { process, source, start, end, .. } = *operation;
             let is_excusable = self.late.first().is_some_and(|late| *late <= end);
-            reads.push(Read { place, source, process, start, end, shown, down, is_excusable });
+            reads.push(Read { place, source, process, start, end, shown, causal_past, is_excusable });
         }
         reads.sort_by_key(|read| read.start);
         reads

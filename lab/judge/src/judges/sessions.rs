@@ -8,7 +8,7 @@
 //! - Writes follow reads: a read that sees a write also sees what the writer's session had read
 //!   before it.
 //!
-//! A read sees a write that is in its `down`, so it is excused in the same way as in `causal`. A
+//! A read sees a write that is in its `causal_past`, so it is excused in the same way as in `causal`. A
 //! write of unknown outcome is required only after a read showed it. What a write that replaced
 //! everything may have seen can excuse a read, but is never required. "Before" is in real time, so
 //! overlapping operations require nothing.
@@ -297,7 +297,7 @@ impl Need {
         if !need.is_empty() {
             self.some.insert(number);
         }
-        if causes.down(number).is_some_and(|down| need.first_outside(down).is_some()) {
+        if causes.causal_past(number).is_some_and(|causal_past| need.first_outside(causal_past).is_some()) {
             self.open.push((number, need.clone()));
         }
     }
@@ -310,7 +310,7 @@ impl Need {
         }
         guarantee.opportunities += self.some.shared(&seen);
         for (number, need) in self.open.iter().filter(|(number, _)| seen.contains(*number)) {
-            if let Some(missed) = need.first_outside(&read.down).filter(|_| !read.is_excusable) {
+            if let Some(missed) = need.first_outside(&read.causal_past).filter(|_| !read.is_excusable) {
                 guarantee.violated(key, causes, read, (missed, Some(*number)), false);
             }
         }

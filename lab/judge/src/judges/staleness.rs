@@ -9,7 +9,7 @@
 //! - `v` ended at the latest with the first read that returned it (`unknown`).
 //!
 //! By causes: a read is stale if it misses an acknowledged write that ended before it started. The
-//! write is missed if it is not in down (see `causal`) of what the read returned.
+//! write is missed if it is not in the causal past (see `causal`) of what the read returned.
 //!
 //! A delete of unknown outcome, or one that was retried, excuses reads of both kinds. Each of its
 //! attempts excuses nothing that happened at different moments (`indeterminate`).
@@ -240,7 +240,7 @@ fn missed_by_causes(
     read: &Read,
     promise: &dyn Promise,
 ) -> Option<Miss<Found>> {
-    let missed = || before.outside(&read.down).filter_map(|number| causes.writes.get(number));
+    let missed = || before.outside(&read.causal_past).filter_map(|number| causes.writes.get(number));
     let is_strict = promise.overlaps(read.source);
     let (mut count, mut all, mut promised) = (0, None, None);
     for write in missed() {

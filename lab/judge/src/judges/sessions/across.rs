@@ -288,7 +288,7 @@ impl Due {
         if self.bits.is_empty() {
             return None;
         }
-        let missed = self.bits.first_outside(&read.down).filter(|_| !read.is_excusable);
+        let missed = self.bits.first_outside(&read.causal_past).filter(|_| !read.is_excusable);
         Some(missed.and_then(|missed| {
             let makes_due = |of: &HadBySession| {
                 let seen = seen(of)?;

@@ -88,7 +88,7 @@ impl Guarantee {
             self.opportunities += u64::from(!due.is_empty());
             let due_for_sure = sure.as_mut().map_or(due, |sure| sure.before(read.start));
             // The write that began last has replaced the others, or stands beside them.
-            let last = |due: &Bits| due.outside(&read.down).last();
+            let last = |due: &Bits| due.outside(&read.causal_past).last();
             let broken = last(due_for_sure).filter(|_| is_promised(read));
             let Some(missed) = broken.or_else(|| last(due)) else { continue };
             let since = causes.writes.get(missed).map_or(read.start, |write| write.start);

@@ -17,15 +17,15 @@ fn check(key: &Key) -> Sessions {
     sessions::check(&Account { keys: vec![key.clone()], ..Account::default() }, &Always)
 }
 
-/// down of `values`, by its definition: each value, what its writer had read, and so on. A write
+/// The causal past of `values`, by its definition: each value, what its writer had read, and so on. A write
 /// that replaced everything has seen what began before it ended, or anything if it was retried. It
 /// ended at the latest with the first read that returned it. By way of its context, a write has
 /// seen nothing that began later than itself. `certain` follows only what was really read.
 pub(super) fn closure(key: &Key, values: impl Iterator<Item = Value>, certain: bool) -> BTreeSet<Value> {
-    let (mut down, mut followed) = (BTreeSet::new(), BTreeSet::new());
+    let (mut causal_past, mut followed) = (BTreeSet::new(), BTreeSet::new());
     let mut left: Vec<(Value, i64)> = values.map(|value| (value, NEVER)).collect();
     while let Some((value, until)) = left.pop() {
-        down.insert(value);
+        causal_past.insert(value);
         let is_it = |operation: &&Operation| matches!(&operation.did, Did::Replace { id, .. } if *id == value);
         let Some(Operation { start, end, did: Did::Replace { covers, .. }, .. }) = key.operations.iter().find(is_it)
         else {
@@ -43,11 +43,11 @@ pub(super) fn closure(key: &Key, values: impl Iterator<Item = Value>, certain: b
             // What these writes had seen had already begun too, so they need not be followed.
             Covers::Everything => {
                 let end = if key.is_repeated(value) { NEVER } else { first_end(key, value, *end) };
-                down.extend(writes(key).filter(|(_, write)| write.start <= end.min(until)).map(|(id, _)| id));
+                causal_past.extend(writes(key).filter(|(_, write)| write.start <= end.min(until)).map(|(id, _)| id));
             }
         }
     }
-    down
+    causal_past
 }
 
 /// The end of a write, or of the first read that returned it if that is earlier.
@@ -88,8 +88,9 @@ pub(super) fn miss(key: &Key, read: &Operation, values: &[Value], due: &BTreeSet
     let is_delete = |write: &Operation| matches!(write.did, Did::Replace { is_delete: true, .. });
     let deletes = writes(key).filter(|(_, write)| is_delete(write) && write.start <= read.end).map(|(id, _)| id);
     let sure = deletes.filter(|id| !is_late(*id)).chain(values.iter().copied().filter(|value| written(key, *value)));
-    let down = closure(key, sure, false);
-    let missed = writes(key).filter(|(id, _)| due.contains(id) && !down.contains(id)).map(|(_, write)| write.start);
+    let causal_past = closure(key, sure, false);
+    let missed =
+        writes(key).filter(|(id, _)| due.contains(id) && !causal_past.contains(id)).map(|(_, write)| write.start);
     missed.max().map(|since| Miss { since, until: read.end, is_promised: true, what: () })
 }
 
@@ -115,8 +116,8 @@ pub(super) fn repeat_some(random: &mut Random, key: &mut Key) {
     key.repeated = repeated.into_iter().map(|id| (id, 2)).collect();
 }
 
-/// down of what `read` returned, with the deletes that may have taken effect.
-pub(super) fn down(key: &Key, read: &Operation, values: &[Value]) -> BTreeSet<Value> {
+/// The causal past of what `read` returned, with the deletes that may have taken effect.
+pub(super) fn causal_past(key: &Key, read: &Operation, values: &[Value]) -> BTreeSet<Value> {
     let is_delete = |write: &Operation| matches!(write.did, Did::Replace { is_delete: true, .. });
     let deletes = writes(key).filter(|(_, write)| is_delete(write) && write.start <= read.end).map(|(id, _)| id);
     closure(key, values.iter().copied().filter(|value| written(key, *value)).chain(deletes), false)
@@ -138,7 +139,7 @@ fn written(key: &Key, value: Value) -> bool {
 fn by_definition(key: &Key) -> ([u64; 4], u64) {
     let (mut own, mut seen, mut by_all, mut across) = (Vec::new(), Vec::new(), Vec::new(), [0; 2]);
     for (read, values) in reads(key) {
-        let down = down(key, read, values);
+        let causal_past = causal_past(key, read, values);
         let returned = |is_wanted: &dyn Fn(&Operation) -> bool| -> BTreeSet<Value> {
             reads(key).filter(|(other, _)| is_wanted(other)).flat_map(|(_, values)| values.to_vec()).collect()
         };
@@ -154,9 +155,9 @@ fn by_definition(key: &Key) -> ([u64; 4], u64) {
         let certain = closure(key, values.iter().copied().filter(|value| written(key, *value)), true);
         for (_, write) in writes(key).filter(|(id, _)| certain.contains(id)) {
             let before = |operation: &Operation| operation.process == write.process && operation.end < write.start;
-            across[0] += u64::from(writes(key).any(|(id, first)| before(first) && !down.contains(&id)));
+            across[0] += u64::from(writes(key).any(|(id, first)| before(first) && !causal_past.contains(&id)));
             let due = returned(&before);
-            across[1] += u64::from(due.iter().any(|value| written(key, *value) && !down.contains(value)));
+            across[1] += u64::from(due.iter().any(|value| written(key, *value) && !causal_past.contains(value)));
         }
     }
     let [own, seen, by_all] = [own, seen, by_all].map(|misses| unexplained(misses, &late(key)).len() as u64);

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::super::random::{Random, histories};
-use super::{closure, cover_what_began_before, down, put, read, violation_counts, writes, written};
+use super::{causal_past, closure, cover_what_began_before, put, read, violation_counts, writes, written};
 use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use crate::judges::promise::Always;
 use crate::judges::sessions;
@@ -73,7 +73,7 @@ fn by_definition(keys: &[Key], is_of_reads: bool) -> u64 {
                     }
                 }
             }
-            broken += u64::from(!due.is_subset(&down(key, last, values)));
+            broken += u64::from(!due.is_subset(&causal_past(key, last, values)));
         }
     }
     broken
