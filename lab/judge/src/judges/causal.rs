@@ -54,7 +54,7 @@ pub(super) struct Write {
     pub(super) is_repeated: bool,
     /// Whether it is a delete of everything that has an unknown outcome, or was sent more than
     /// once.
-    is_late: bool,
+    is_indeterminate: bool,
 }
 
 impl Write {
@@ -75,7 +75,7 @@ pub(super) struct Read {
     pub(super) shown: Bits,
     /// What those writes had seen, and what deletes may have removed.
     pub(super) causal_past: Bits,
-    /// Whether one of the `late` deletes had begun, so that it may explain anything that is missing.
+    /// Whether one of the indeterminate deletes had begun, so that it may explain anything that is missing.
     pub(super) is_excusable: bool,
 }
 
@@ -89,10 +89,10 @@ pub(super) struct Causes {
     /// Whether any write replaced everything.
     has_everything: bool,
     /// For each delete its start, and everything that it or an earlier delete may have seen. The
-    /// `late` ones are not among them.
+    /// indeterminate ones are not among them.
     deletes: Vec<(i64, Bits)>,
-    /// The `moments` of the `is_late` deletes.
-    pub(super) late: Vec<i64>,
+    /// The `moments` of the indeterminate deletes.
+    pub(super) indeterminate_deletes: Vec<i64>,
 }
 
 impl Causes {
@@ -103,8 +103,8 @@ impl Causes {
             if let Did::Replace { id, is_delete, covers } = &operation.did {
                 let Operation { process, source, start, end, .. } = *operation;
                 let (is_delete, is_repeated) = (*is_delete, key.is_repeated(*id));
-                let is_late = is_delete && *covers == Covers::Everything && (end >= NEVER || is_repeated);
-                let write = Write { place, source, process, start, end, is_delete, is_repeated, is_late };
+                let is_indeterminate = is_delete && *covers == Covers::Everything && (end >= NEVER || is_repeated);
+                let write = Write { place, source, process, start, end, is_delete, is_repeated, is_indeterminate };
                 found.push((write, *id, covers));
             }
         }
@@ -122,7 +122,7 @@ impl Causes {
             certain: Vec::new(),
             has_everything: found.iter().any(|(_, _, covers)| **covers == Covers::Everything),
             deletes: Vec::new(),
-            late: Vec::new(),
+            indeterminate_deletes: Vec::new(),
         };
         let ends = unknown::ends(key);
         let end = |write: &Write, id: &Value| match ends.get(id) {
@@ -131,8 +131,10 @@ impl Causes {
             None => write.end,
         };
         let covers: Vec<(&Covers, i64)> = found.iter().map(|(write, id, covers)| (*covers, end(write, id))).collect();
-        let late = found.iter().filter(|(write, ..)| write.is_late);
-        causes.late.extend(late.flat_map(|(write, id, _)| key.moments(*id, write.start)));
+        let indeterminate_deletes = found.iter().filter(|(write, ..)| write.is_indeterminate);
+        causes
+            .indeterminate_deletes
+            .extend(indeterminate_deletes.flat_map(|(write, id, _)| key.moments(*id, write.start)));
         causes.writes.extend(found.into_iter().map(|(write, ..)| write));
         for (number, (covers, end)) in covers.iter().enumerate() {
             let row = causes.row(number, covers, *end);
@@ -185,7 +187,7 @@ impl Causes {
 
     fn sum_up_deletes(&mut self) {
         let mut sum = Bits::new(self.writes.len());
-        let is_wanted = |write: &Write| write.is_delete && !write.is_late;
+        let is_wanted = |write: &Write| write.is_delete && !write.is_indeterminate;
         for (write, row) in self.writes.iter().zip(&self.rows).filter(|(write, _)| is_wanted(write)) {
             sum.insert_all(row);
             self.deletes.push((write.start, sum.clone()));
@@ -222,7 +224,7 @@ impl Causes {
                 self.rows.get(*number).into_iter().for_each(|row| causal_past.insert_all(row));
             }
             let Operation { process, source, start, end, .. } = *operation;
-            let is_excusable = self.late.first().is_some_and(|late| *late <= end);
+            let is_excusable = self.indeterminate_deletes.first().is_some_and(|start| *start <= end);
             reads.push(Read { place, source, process, start, end, shown, causal_past, is_excusable });
         }
         reads.sort_by_key(|read| read.start);

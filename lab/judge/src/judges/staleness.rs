@@ -180,13 +180,13 @@ impl Staleness {
             let certain = deleted.map_or(version.end, |delete| delete.end.max(version.end));
             misses.extend(missed(&versions, promise, (place, operation), Version { end: certain, ..version }));
         }
-        let stale = unexplained(misses, &versions.late);
+        let stale = unexplained(misses, &versions.indeterminate_deletes);
         let is_something = |miss: &&Miss<Found>| match key.operations.get(miss.what.read).map(|read| &read.did) {
             Some(Did::Read(seen)) => !matches!(values(seen), [] | [NIL]),
             _ => false,
         };
         self.real_time.maybe_deleted += maybe_deleted - stale.iter().filter(is_something).count() as u64;
-        stale.into_iter().for_each(|miss| self.real_time.add(key, miss, &versions.late));
+        stale.into_iter().for_each(|miss| self.real_time.add(key, miss, &versions.indeterminate_deletes));
     }
 
     fn by_causes(&mut self, key: &Key, causes: &Causes, reads: &[Read], promise: &dyn Promise) {
@@ -211,7 +211,9 @@ impl Staleness {
             self.causal.judged(read.start);
             misses.extend(missed_by_causes(causes, &before, read, promise));
         }
-        unexplained(misses, &causes.late).into_iter().for_each(|miss| self.causal.add(key, miss, &causes.late));
+        unexplained(misses, &causes.indeterminate_deletes)
+            .into_iter()
+            .for_each(|miss| self.causal.add(key, miss, &causes.indeterminate_deletes));
     }
 }
 

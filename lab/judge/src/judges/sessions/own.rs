@@ -128,7 +128,7 @@ impl Guarantee {
     }
 
     fn add_unexplained(&mut self, key: &Key, causes: &Causes, misses: Vec<Missed<'_>>) {
-        for Miss { is_promised, what: (read, missed), .. } in unexplained(misses, &causes.late) {
+        for Miss { is_promised, what: (read, missed), .. } in unexplained(misses, &causes.indeterminate_deletes) {
             self.violated(key, causes, read, (missed, None), is_promised);
         }
     }

@@ -26,11 +26,11 @@ pub(super) struct Versions {
     all_starts: Vec<i64>,
     all_ends: Vec<i64>,
     /// The start of each delete, and the version with the latest end among the deletes up to it. The
-    /// `late` ones are not among them.
+    /// indeterminate ones are not among them.
     deletes: Vec<(i64, Version)>,
     /// The moments of the deletes of unknown outcome, and of those that may replace everything
     /// again.
-    pub(super) late: Vec<i64>,
+    pub(super) indeterminate_deletes: Vec<i64>,
 }
 
 /// Acknowledged writes in the order of their starts.
@@ -50,7 +50,7 @@ impl Versions {
         let mut by_value: HashMap<Value, Version> = HashMap::new();
         by_value.extend(key.foreign.iter().chain([&key.initial]).map(|value| (*value, INITIAL)));
         let (mut all, mut promised) = (Vec::new(), Vec::new());
-        let (mut deletes, mut late, mut endless) = (Vec::new(), Vec::new(), HashSet::new());
+        let (mut deletes, mut indeterminate_deletes, mut endless) = (Vec::new(), Vec::new(), HashSet::new());
         for operation in &key.operations {
             let Some((value, is_delete, is_endless)) = written(key, operation) else { continue };
             let version = Version { start: operation.start, end: operation.end };
@@ -64,14 +64,14 @@ impl Versions {
             by_value.insert(value, version);
             match is_delete {
                 true if version.end < NEVER => deletes.push(version),
-                true => late.extend(key.moments(value, version.start)),
+                true => indeterminate_deletes.extend(key.moments(value, version.start)),
                 false => {}
             }
         }
         for (value, end) in unknown::ends(key).into_iter().filter(|(value, _)| !endless.contains(value)) {
             by_value.get_mut(&value).into_iter().for_each(|version| version.end = end);
         }
-        late.sort_unstable();
+        indeterminate_deletes.sort_unstable();
         deletes.sort_by_key(|version| (version.start, version.end));
         let sorted = |time: fn(&Version) -> i64| {
             let mut times: Vec<i64> = all.iter().map(time).collect();
@@ -81,7 +81,7 @@ impl Versions {
         let (all_starts, all_ends) = (sorted(|version| version.start), sorted(|version| version.end));
         let promised = (promised.len() < all.len()).then(|| Acknowledged::new(promised));
         let (acknowledged, deletes) = (Acknowledged::new(all), latest_deletes(&deletes));
-        Self { by_value, acknowledged, promised, all_starts, all_ends, deletes, late }
+        Self { by_value, acknowledged, promised, all_starts, all_ends, deletes, indeterminate_deletes }
     }
 
     /// The acknowledged writes that promise to be returned by reads.
@@ -91,7 +91,7 @@ impl Versions {
 
     /// Whether any delete was sent.
     pub(super) fn has_deletes(&self) -> bool {
-        !self.deletes.is_empty() || !self.late.is_empty()
+        !self.deletes.is_empty() || !self.indeterminate_deletes.is_empty()
     }
 
     /// How many versions `read` is behind `version`, at least and at most.
@@ -103,7 +103,7 @@ impl Versions {
         (least as u64, begun.saturating_sub(over + own) as u64)
     }
 
-    /// The last to end among the deletes that had begun by `time`, without the `late` ones.
+    /// The last to end among the deletes that had begun by `time`, without the indeterminate ones.
     pub(super) fn latest_delete(&self, time: i64) -> Option<Version> {
         let count = self.deletes.partition_point(|(start, _)| *start <= time);
         count.checked_sub(1).and_then(|last| self.deletes.get(last)).map(|(_, version)| *version)

@@ -66,28 +66,29 @@ fn reads(key: &Key) -> impl Iterator<Item = (&Operation, &[Value])> {
 }
 
 /// The starts of the deletes that may have removed anything at one moment, in ascending order.
-pub(super) fn late(key: &Key) -> Vec<i64> {
-    let is_late = |(id, write): &(Value, &Operation)| is_late(key, *id, write);
+pub(super) fn indeterminate_deletes(key: &Key) -> Vec<i64> {
+    let is_indeterminate = |(id, write): &(Value, &Operation)| is_indeterminate(key, *id, write);
     let starts = |(id, write): (Value, &Operation)| vec![write.start; if key.is_repeated(id) { 2 } else { 1 }];
-    let mut late: Vec<i64> = writes(key).filter(is_late).flat_map(starts).collect();
-    late.sort_unstable();
-    late
+    let mut indeterminate_deletes: Vec<i64> = writes(key).filter(is_indeterminate).flat_map(starts).collect();
+    indeterminate_deletes.sort_unstable();
+    indeterminate_deletes
 }
 
-fn is_late(key: &Key, id: Value, write: &Operation) -> bool {
+fn is_indeterminate(key: &Key, id: Value, write: &Operation) -> bool {
     let is_delete = matches!(write.did, Did::Replace { is_delete: true, covers: Covers::Everything, .. });
     is_delete && (write.end == NEVER || key.is_repeated(id))
 }
 
-/// What `read` misses of `due`, if the `late` deletes had removed nothing.
+/// What `read` misses of `due`, if the indeterminate deletes had removed nothing.
 pub(super) fn miss(key: &Key, read: &Operation, values: &[Value], due: &BTreeSet<Value>) -> Option<Miss<()>> {
-    let is_late = |id: Value| {
+    let is_indeterminate = |id: Value| {
         let write = writes(key).find(|(other, _)| *other == id).map(|(_, write)| write);
-        write.is_some_and(|write| is_late(key, id, write))
+        write.is_some_and(|write| is_indeterminate(key, id, write))
     };
     let is_delete = |write: &Operation| matches!(write.did, Did::Replace { is_delete: true, .. });
     let deletes = writes(key).filter(|(_, write)| is_delete(write) && write.start <= read.end).map(|(id, _)| id);
-    let sure = deletes.filter(|id| !is_late(*id)).chain(values.iter().copied().filter(|value| written(key, *value)));
+    let sure =
+        deletes.filter(|id| !is_indeterminate(*id)).chain(values.iter().copied().filter(|value| written(key, *value)));
     let causal_past = closure(key, sure, false);
     let missed =
         writes(key).filter(|(id, _)| due.contains(id) && !causal_past.contains(id)).map(|(_, write)| write.start);
@@ -160,7 +161,8 @@ fn by_definition(key: &Key) -> ([u64; 4], u64) {
             across[1] += u64::from(due.iter().any(|value| written(key, *value) && !causal_past.contains(value)));
         }
     }
-    let [own, seen, by_all] = [own, seen, by_all].map(|misses| unexplained(misses, &late(key)).len() as u64);
+    let [own, seen, by_all] =
+        [own, seen, by_all].map(|misses| unexplained(misses, &indeterminate_deletes(key)).len() as u64);
     ([own, seen, across[0], across[1]], by_all)
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::brute;
 use super::random::{Random, histories, key};
-use super::sessions::{closure, cover_what_began_before, late, miss, repeat_some};
+use super::sessions::{closure, cover_what_began_before, indeterminate_deletes, miss, repeat_some};
 use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use crate::judges::indeterminate::unexplained;
 use crate::judges::linearizable::Model;
@@ -34,7 +34,7 @@ fn a_read_is_causally_stale_iff_an_acknowledged_write_is_not_below_what_it_broug
             before.filter_map(|write| if let Did::Replace { id, .. } = &write.did { Some(*id) } else { None }).collect()
         };
         let misses = reads.filter_map(|(read, values)| miss(&key, read, values, &acknowledged(read)));
-        let expected = unexplained(misses.collect(), &late(&key)).len() as u64;
+        let expected = unexplained(misses.collect(), &indeterminate_deletes(&key)).len() as u64;
         assert_eq!(found.stale, expected, "seed {seed}: {key:#?}");
         stale += expected;
     }
