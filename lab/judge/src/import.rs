@@ -14,7 +14,7 @@
 //! - `log`, `json`, `jepsen_json`: the other formats; beside them `values`, which takes JSON apart.
 //! - `run`: our own histories.
 
-use crate::judges::account::Account;
+use crate::judges::account::CheckedHistory;
 use crate::judges::linearizable::Model;
 
 mod datum;
@@ -87,7 +87,7 @@ impl ImportError {
 #[derive(Clone, Debug, Default)]
 pub struct Imported {
     /// The operations.
-    pub account: Account,
+    pub account: CheckedHistory,
     /// Reads without an answer and operations that were certainly not done. They say nothing.
     pub left_out: u64,
     /// Lines of a log that are about something else.

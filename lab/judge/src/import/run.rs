@@ -19,7 +19,7 @@ use foldhash::HashMap;
 use super::Imported;
 use crate::history::Status;
 use crate::history::{Answer, ContextIn, Header, Intent, Op, ReadError, Reader, Record, answer, read_all};
-use crate::judges::account::{Account, Covers, Did, Key, NEVER, Names, Odd, Operation, Seen, TIME_MAX, Value};
+use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Names, Odd, Operation, Seen, TIME_MAX, Value};
 
 #[cfg(test)]
 mod tests;
@@ -47,7 +47,7 @@ pub struct RunHistory {
 impl RunHistory {
     /// Notes that somebody else may have deleted any key.
     pub fn note_unseen_deletes(&mut self) {
-        let Account { keys, names } = &mut self.imported.account;
+        let CheckedHistory { keys, names } = &mut self.imported.account;
         let unseen = names.value(UNSEEN_DELETE);
         for key in keys {
             if let Err(place) = key.foreign.binary_search(&unseen) {
@@ -335,7 +335,7 @@ impl Run {
             key.repeated.sort_unstable();
         }
         self.keys.sort_by(|one, other| one.name.cmp(&other.name));
-        let account = Account { keys: self.keys, names: self.names };
+        let account = CheckedHistory { keys: self.keys, names: self.names };
         Imported { account, left_out: self.left_out, other_lines: 0 }
     }
 }

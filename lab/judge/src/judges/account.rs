@@ -176,7 +176,7 @@ pub struct Key {
 
 /// Everything that is judged together.
 #[derive(Clone, Debug, Default)]
-pub struct Account {
+pub struct CheckedHistory {
     /// The keys, in the order of their names.
     pub keys: Vec<Key>,
     /// The names of the values.

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use foldhash::HashMap;
 use serde::Serialize;
 
-use super::account::{Account, Did, Names, Value};
+use super::account::{CheckedHistory, Did, Names, Value};
 
 mod harm;
 mod moments;
@@ -124,7 +124,7 @@ impl Leadership {
 /// Judges all keys together.
 ///
 /// Cost: O(n log n), and for each read as many steps as its key has terms.
-pub fn check(account: &Account, leaders: &Leaders) -> Leadership {
+pub fn check(account: &CheckedHistory, leaders: &Leaders) -> Leadership {
     let answered = answers(account, leaders);
     let is_write = |moment: &&Moment| match moment.at {
         At::Operation { key, place } => {
@@ -151,7 +151,7 @@ pub fn check(account: &Account, leaders: &Leaders) -> Leadership {
 
 /// A moment for each operation whose leader is known. That leader led at some time during the
 /// operation.
-fn answers(account: &Account, leaders: &Leaders) -> Vec<Moment> {
+fn answers(account: &CheckedHistory, leaders: &Leaders) -> Vec<Moment> {
     let mut moments = Vec::new();
     for (key, operations) in account.keys.iter().map(|key| &key.operations).enumerate() {
         for (place, operation) in operations.iter().enumerate().filter(|(_, operation)| operation.is_known()) {

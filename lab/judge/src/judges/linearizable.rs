@@ -18,7 +18,7 @@ use std::time::Instant;
 use serde::Serialize;
 
 use super::Budget;
-use super::account::{Account, Key, Operation, Value};
+use super::account::{CheckedHistory, Key, Operation, Value};
 use super::inclusion;
 use super::just_in_time;
 use super::search::{self, Limit, Searched, Stuck};
@@ -111,7 +111,7 @@ pub struct Report {
 pub const FINDINGS_MAX: usize = 20;
 
 /// Judges all keys of `account`.
-pub fn check(account: &Account, model: Model, budget: &Budget, choice: Choice) -> Report {
+pub fn check(account: &CheckedHistory, model: Model, budget: &Budget, choice: Choice) -> Report {
     let deadline = Instant::now() + budget.time;
     let threads = std::thread::available_parallelism().map_or(1, NonZero::get).min(account.keys.len()).max(1);
     let next = AtomicUsize::new(0);
@@ -141,7 +141,13 @@ struct Bounds {
     memory_bytes: usize,
 }
 
-fn check_key(account: &Account, key: &Key, model: Model, bounds: Bounds, choice: Choice) -> (Method, Option<Finding>) {
+fn check_key(
+    account: &CheckedHistory,
+    key: &Key,
+    model: Model,
+    bounds: Bounds,
+    choice: Choice,
+) -> (Method, Option<Finding>) {
     if !key.foreign.is_empty() || key.has_unknown_contexts {
         let why = "it has values of other runs, or the history does not tell what some of its writes replaced";
         return (Method::Search, Some(finding(account, key, Method::Search, Verdict::Unknown, why.to_owned(), &[])));
@@ -180,7 +186,7 @@ fn check_key(account: &Account, key: &Key, model: Model, bounds: Bounds, choice:
     (Method::Search, of_outcome(account, key, model, outcome))
 }
 
-fn of_outcome(account: &Account, key: &Key, model: Model, outcome: Searched) -> Option<Finding> {
+fn of_outcome(account: &CheckedHistory, key: &Key, model: Model, outcome: Searched) -> Option<Finding> {
     match outcome {
         Searched::Ordered => None,
         Searched::GaveUp(limit) => {
@@ -200,12 +206,19 @@ fn of_outcome(account: &Account, key: &Key, model: Model, outcome: Searched) -> 
     }
 }
 
-fn finding(account: &Account, key: &Key, method: Method, verdict: Verdict, why: String, places: &[usize]) -> Finding {
+fn finding(
+    account: &CheckedHistory,
+    key: &Key,
+    method: Method,
+    verdict: Verdict,
+    why: String,
+    places: &[usize],
+) -> Finding {
     Finding { key: key.name.clone(), verdict, method, why, witness: shown(account, key, places) }
 }
 
 /// The operations of `key` at `places`, as reports show them.
-pub fn shown(account: &Account, key: &Key, places: &[usize]) -> Vec<Shown> {
+pub fn shown(account: &CheckedHistory, key: &Key, places: &[usize]) -> Vec<Shown> {
     let operations = places.iter().filter_map(|place| key.operations.get(*place));
     let shown = |operation: &Operation| Shown {
         process: operation.process,

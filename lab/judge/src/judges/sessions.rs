@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::account::{Account, Key};
+use super::account::{CheckedHistory, Key};
 use super::bits::Bits;
 use super::causal::{Causes, Read, Write};
 use super::parallel::in_parts;
@@ -141,7 +141,7 @@ impl Guarantee {
 }
 
 /// Judges all keys.
-pub fn check(account: &Account, promise: &dyn Promise) -> Sessions {
+pub fn check(account: &CheckedHistory, promise: &dyn Promise) -> Sessions {
     let numbers = Numbers::new(&account.keys);
     let parts = in_parts(&account.keys, |keys| {
         let (mut sessions, mut across) = (Sessions::default(), Across::new(&numbers));

@@ -29,7 +29,7 @@
 
 use serde::Serialize;
 
-use super::account::{Account, BEFORE_ALL, Did, Key, NIL, Operation, Seen};
+use super::account::{BEFORE_ALL, CheckedHistory, Did, Key, NIL, Operation, Seen};
 use super::causal::{Causes, Read};
 use super::indeterminate::{Miss, unexplained};
 use super::promise::Promise;
@@ -123,7 +123,7 @@ pub struct Staleness {
 pub const SHOWN_MAX: usize = 10;
 
 /// Judges all keys.
-pub fn check(account: &Account, promise: &dyn Promise) -> Staleness {
+pub fn check(account: &CheckedHistory, promise: &dyn Promise) -> Staleness {
     let mut staleness = Staleness::default();
     for key in &account.keys {
         let causes = Causes::new(key).map(|causes| (causes.reads(key), causes));

@@ -10,7 +10,7 @@ use foldhash::HashSet;
 use super::{Example, RunVerdict};
 use crate::Verdict;
 use crate::history::Header;
-use crate::judges::account::{Account, Key, Operation};
+use crate::judges::account::{CheckedHistory, Key, Operation};
 use crate::judges::linearizable::{Shown, shown};
 use crate::judges::staleness::Stale;
 
@@ -53,7 +53,7 @@ pub struct Neighbour {
 }
 
 /// Selects the worst finding of `verdict`. `judged` has its key.
-pub(super) fn nearby(verdict: &RunVerdict, judged: &Account) -> Option<Nearby> {
+pub(super) fn nearby(verdict: &RunVerdict, judged: &CheckedHistory) -> Option<Nearby> {
     let (name, why, witness) = worst(verdict)?;
     let key = judged.keys.iter().find(|key| key.name == *name)?;
     let sources: HashSet<u64> = witness.iter().map(|shown| shown.source).collect();

@@ -22,7 +22,7 @@ use super::{Conditions, Judged, Property, Quorums};
 use crate::Verdict;
 use crate::history::{ReadError, Record, final_read};
 use crate::import::{self, RunHistory};
-use crate::judges::account::{Account, Did, Key, Names, Seen, Value};
+use crate::judges::account::{CheckedHistory, Did, Key, Names, Seen, Value};
 use crate::judges::linearizable::{self, Choice, Model, Report};
 use crate::judges::maps::Maps;
 use crate::judges::promise::Promise;
@@ -196,13 +196,13 @@ fn judged(
     choice: Choice,
 ) -> (RunVerdict, Findings) {
     let RunHistory { header, imported, torn_bytes, is_unfinished, keys_without_lines, refused } = history;
-    let Account { keys, names } = imported.account;
+    let CheckedHistory { keys, names } = imported.account;
     let (operations, key_count) = (keys.iter().map(|key| key.operations.len()).sum(), keys.len());
     let (own, others): (Vec<Key>, Vec<Key>) = keys.into_iter().partition(|key| key.foreign.is_empty());
-    let shared = Account { keys: others, ..Account::default() };
+    let shared = CheckedHistory { keys: others, ..CheckedHistory::default() };
     let values_of_shared = staleness::check(&shared, terms.promise());
     let keys_with_foreign_values = shared.keys.iter().filter(|key| shows_foreign_values(key)).count() as u64;
-    let account = Account { keys: own, names };
+    let account = CheckedHistory { keys: own, names };
     let (staleness, sessions) = staleness_and_sessions(&account, terms.promise());
     let left_out = Left {
         operations: imported.left_out,
@@ -259,7 +259,7 @@ fn judged(
 }
 
 /// Judges both at the same time, because each takes long.
-fn staleness_and_sessions(account: &Account, promise: &dyn Promise) -> (Staleness, Sessions) {
+fn staleness_and_sessions(account: &CheckedHistory, promise: &dyn Promise) -> (Staleness, Sessions) {
     std::thread::scope(|scope| {
         let sessions = scope.spawn(|| sessions::check(account, promise));
         let staleness = staleness::check(account, promise);
@@ -273,19 +273,19 @@ struct Linearizability {
     siblings_leniently: Report,
     distance: Distance,
     /// All keys. Plain registers are in the form that zones take.
-    judged: Account,
+    judged: CheckedHistory,
 }
 
 impl Linearizability {
-    fn judge(account: Account, budget: &Budget, choice: Choice) -> Self {
-        let Account { keys, names } = account;
+    fn judge(account: CheckedHistory, budget: &Budget, choice: Choice) -> Self {
+        let CheckedHistory { keys, names } = account;
         let (plain, mut others): (Vec<Key>, Vec<Key>) = keys.into_iter().partition(is_register);
         let plain = plain.into_iter().map(as_register).collect();
         // Small keys come first, because a large one may use up the time for all.
         others.sort_by_key(|key| key.operations.len());
         let began = Instant::now();
         let check = |keys: Vec<Key>, names: Names, model: Model| {
-            let account = Account { keys, names };
+            let account = CheckedHistory { keys, names };
             (linearizable::check(&account, model, budget, choice), account)
         };
         let (registers, plain) = check(plain, names, Model::Register);
@@ -300,7 +300,7 @@ impl Linearizability {
 
 /// Judges the keys by the lenient rule. A key that holds strictly also holds leniently, so only the
 /// others are judged again, if `strictly` names them all.
-fn leniently(judged: &mut Account, strictly: &Report, budget: &Budget, choice: Choice) -> Report {
+fn leniently(judged: &mut CheckedHistory, strictly: &Report, budget: &Budget, choice: Choice) -> Report {
     let names: HashSet<&str> = strictly.findings.iter().map(|found| found.key.as_str()).collect();
     let is_all = names.len() == strictly.invalid + strictly.unknown;
     let (uncertain, valid): (Vec<Key>, Vec<Key>) =

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::{Example, Property};
 use crate::history::{ReadError, Record};
-use crate::judges::account::{Account, TIME_MAX};
+use crate::judges::account::{CheckedHistory, TIME_MAX};
 use crate::judges::leaders::{self, At, Led, Lost, Moment, Overlooked, Overtaken, Sample, SplitBrain};
 use crate::judges::linearizable::{Shown, shown};
 use crate::leadership::{self, Role};
@@ -100,7 +100,7 @@ pub(super) fn add_samples(known: &mut leaders::Leaders, history: &Path, run: &st
 }
 
 /// The verdict on the leaders; `None` if nothing is known about them.
-pub(super) fn summarise(account: &Account, known: &leaders::Leaders, has_samples: bool) -> Option<Leaders> {
+pub(super) fn summarise(account: &CheckedHistory, known: &leaders::Leaders, has_samples: bool) -> Option<Leaders> {
     if known.answered.is_empty() && !has_samples {
         return None;
     }
@@ -122,7 +122,7 @@ pub(super) fn summarise(account: &Account, known: &leaders::Leaders, has_samples
 }
 
 struct ExampleBuilder<'a> {
-    account: &'a Account,
+    account: &'a CheckedHistory,
     known: &'a leaders::Leaders,
 }
 

@@ -6,7 +6,7 @@ use std::ops::Add;
 use serde::Serialize;
 
 use super::Property;
-use crate::judges::account::{Account, Key};
+use crate::judges::account::{CheckedHistory, Key};
 use crate::judges::atomicity::{self, Atomicity};
 use crate::judges::linearizable::{Shown, shown};
 use crate::judges::staleness::{Stale, Staleness};
@@ -156,7 +156,7 @@ impl StaleReads {
 
 impl Distance {
     /// Measures all keys of `account`.
-    pub(super) fn measure(account: &Account) -> Self {
+    pub(super) fn measure(account: &CheckedHistory) -> Self {
         let mut distance = Self::default();
         let (mut gammas, mut deltas, mut worst) = (Vec::new(), Vec::new(), None::<(i64, &Key, Atomicity)>);
         for key in &account.keys {

@@ -5,7 +5,7 @@ use foldhash::HashMap;
 
 use super::Property;
 use super::measures::Example;
-use crate::judges::account::{Account, Did, Key, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Did, Key, Operation, Seen, Value};
 use crate::judges::linearizable::{Shown, shown};
 use crate::judges::sessions::{Guarantee, Sessions, Violation};
 use crate::judges::staleness::{Revived, Stale, StaleRead, Staleness, Strange, Wrong};
@@ -18,7 +18,7 @@ const WRITES_MAX: usize = 2;
 /// What is known of a run.
 pub(super) struct Witnesses<'a> {
     /// The keys that were judged, and the names of all values.
-    pub(super) account: &'a Account,
+    pub(super) account: &'a CheckedHistory,
     /// The keys with values of other runs.
     pub(super) shared: &'a [Key],
     /// The lines of refused writes.

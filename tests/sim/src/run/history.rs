@@ -9,7 +9,7 @@ use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{Failure, Intent, Put, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::time::Time;
-use driftkv_judge::judges::account::{self, Account, Covers, Did, NEVER, Names, Operation, Seen, Value};
+use driftkv_judge::judges::account::{self, CheckedHistory, Covers, Did, NEVER, Names, Operation, Seen, Value};
 use driftkv_judge::judges::sessions::{self, Sessions};
 use driftkv_judge::judges::staleness::{self, Staleness};
 use driftkv_judge::run_verdict::{Promises, Property, Quorums};
@@ -172,7 +172,7 @@ impl History {
 
     /// All writes, and the reads that `is_wanted` selects. `with_retries`: retried writes are known to
     /// be.
-    fn account(&self, is_wanted: fn(bool) -> bool, with_retries: bool) -> Account {
+    fn account(&self, is_wanted: fn(bool) -> bool, with_retries: bool) -> CheckedHistory {
         let (mut names, mut keys) = (Names::default(), BTreeMap::<String, account::Key>::new());
         for (place, call) in self.calls.iter().enumerate() {
             let did = match &call.what {
@@ -198,7 +198,7 @@ impl History {
             }
             key.operations.push(Operation { process, source, start, end, did });
         }
-        Account { keys: keys.into_values().collect(), names }
+        CheckedHistory { keys: keys.into_values().collect(), names }
     }
 }
 

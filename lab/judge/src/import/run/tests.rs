@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::read_run;
 use crate::Verdict;
-use crate::judges::account::{Account, Covers, Did};
+use crate::judges::account::{CheckedHistory, Covers, Did};
 use crate::judges::linearizable::{Choice, Model, check};
 use crate::judges::promise::Always;
 use crate::judges::{Budget, sessions, staleness};
@@ -31,7 +31,7 @@ fn text(records: &[Json]) -> String {
     lines.join("\n") + "\n"
 }
 
-fn read(records: &[Json]) -> (Account, u64) {
+fn read(records: &[Json]) -> (CheckedHistory, u64) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("history.jsonl");
     fs::write(&path, text(records)).unwrap();
@@ -60,7 +60,7 @@ fn history(last: &[&str]) -> Vec<Json> {
     ]
 }
 
-fn verdict(account: &Account) -> Verdict {
+fn verdict(account: &CheckedHistory) -> Verdict {
     check(account, Model::Siblings, &Budget::default(), Choice::Fastest).verdict
 }
 

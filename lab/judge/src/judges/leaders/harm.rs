@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use foldhash::{HashMap, HashMapExt};
 
 use super::Led;
-use crate::judges::account::{Account, BEFORE_ALL, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{BEFORE_ALL, CheckedHistory, Did, Key, NEVER, Operation, Seen, Value};
 
 /// A read of an older leader that misses a write. Operations are named by their places among the
 /// key's operations.
@@ -44,7 +44,7 @@ pub struct Lost {
 }
 
 /// Judges all keys.
-pub(super) fn of_keys(account: &Account, answered: &HashMap<u64, Led>) -> (Vec<Overlooked>, Vec<Lost>) {
+pub(super) fn of_keys(account: &CheckedHistory, answered: &HashMap<u64, Led>) -> (Vec<Overlooked>, Vec<Lost>) {
     let (mut overlooked, mut lost) = (Vec::new(), Vec::new());
     // Other runs may have written or deleted anything in the rest.
     for (place, key) in account.keys.iter().enumerate().filter(|(_, key)| key.foreign.is_empty()) {

@@ -1,6 +1,6 @@
 //! Puts operations and faults into words.
 
-use crate::judges::account::{Account, Covers, Did, Key, NIL, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Did, Key, NIL, Seen, Value};
 use crate::judges::states::Model;
 use crate::judges::zones::{Cluster, Fault};
 
@@ -10,12 +10,12 @@ const NAME_CHARS_MAX: usize = 60;
 const VALUES_MAX: usize = 12;
 
 /// The name of `value` of `key`.
-pub(super) fn value(account: &Account, key: &Key, model: Model, value: Value) -> String {
+pub(super) fn value(account: &CheckedHistory, key: &Key, model: Model, value: Value) -> String {
     if model == Model::Append { text(account, &key.texts.symbols(value)) } else { short(account.names.name(value)) }
 }
 
 /// Says what is wrong with a register.
-pub(super) fn of_fault(account: &Account, key: &Key, clusters: &[Cluster], fault: Fault) -> String {
+pub(super) fn of_fault(account: &CheckedHistory, key: &Key, clusters: &[Cluster], fault: Fault) -> String {
     match fault {
         Fault::Phantom(_) => "a read returned a value that nobody wrote".to_owned(),
         Fault::Future { .. } => "a read returned a value before its write began".to_owned(),
@@ -38,7 +38,7 @@ pub(super) fn of_fault(account: &Account, key: &Key, clusters: &[Cluster], fault
 }
 
 /// Says what an operation did.
-pub(super) fn did(account: &Account, key: &Key, did: &Did) -> String {
+pub(super) fn did(account: &CheckedHistory, key: &Key, did: &Did) -> String {
     let names = &account.names;
     // Only the append model has texts.
     let name = |value: &Value| match key.texts.is_used() {
@@ -72,7 +72,7 @@ pub(super) fn did(account: &Account, key: &Key, did: &Did) -> String {
     }
 }
 
-fn text(account: &Account, symbols: &[u32]) -> String {
+fn text(account: &CheckedHistory, symbols: &[u32]) -> String {
     short(&symbols.iter().map(|symbol| account.names.symbol(*symbol)).collect::<String>())
 }
 

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use super::random::{Random, histories};
-use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use crate::judges::leaders::{At, Leaders, Leadership, Led, Moment, Sample, SplitBrain, check};
 
 /// Random operations of two keys with terms, and random samples of three nodes.
-fn chaos(random: &mut Random) -> (Account, Leaders) {
+fn chaos(random: &mut Random) -> (CheckedHistory, Leaders) {
     let mut leaders = Leaders::default();
     let mut keys = [Key::default(), Key::default()];
     let count = 1 + random.below(6);
@@ -37,7 +37,7 @@ fn chaos(random: &mut Random) -> (Account, Leaders) {
         let (is_leader, term) = (random.chance(70), 1 + random.below(3) as u64);
         leaders.samples.push(Sample { source, node: Value(node as u32), start, end, is_leader, term });
     }
-    (Account { keys: keys.into(), ..Account::default() }, leaders)
+    (CheckedHistory { keys: keys.into(), ..CheckedHistory::default() }, leaders)
 }
 
 fn put(source: u64, is_delete: bool) -> Did {
@@ -49,7 +49,7 @@ fn get(values: &[u32]) -> Did {
 }
 
 /// Collects the moments independently: term, node, start, end, and whether it is a write.
-fn moments(account: &Account, leaders: &Leaders) -> Vec<(u64, Option<Value>, i64, i64, bool)> {
+fn moments(account: &CheckedHistory, leaders: &Leaders) -> Vec<(u64, Option<Value>, i64, i64, bool)> {
     let operations = account.keys.iter().flat_map(|key| &key.operations);
     let answered = operations.filter_map(|operation| {
         let led = leaders.answered.get(&operation.source)?;
@@ -165,7 +165,7 @@ fn reads_that_miss_and_writes_that_are_lost_are_those_of_the_definitions() {
 }
 
 /// An honest store. Its leaders follow each other, and samples name the leader of their time.
-fn honest(random: &mut Random) -> (Account, Leaders, i64) {
+fn honest(random: &mut Random) -> (CheckedHistory, Leaders, i64) {
     let mut leaders = Leaders::default();
     // The last key is kept for planted violations. On any other key, a delete of unknown outcome
     // may explain anything.
@@ -197,11 +197,11 @@ fn honest(random: &mut Random) -> (Account, Leaders, i64) {
             leaders.samples.push(Sample { source, node: Value(node as u32), start, end, is_leader: true, term });
         }
     }
-    (Account { keys, ..Account::default() }, leaders, now + 9)
+    (CheckedHistory { keys, ..CheckedHistory::default() }, leaders, now + 9)
 }
 
 /// Adds a violation of this kind to the end of an honest history.
-fn plant(kind: &str, account: &mut Account, leaders: &mut Leaders, end: i64) {
+fn plant(kind: &str, account: &mut CheckedHistory, leaders: &mut Leaders, end: i64) {
     let node = |number: u32| Some(Value(number));
     let (old, new) = (Led { term: 100, node: node(0) }, Led { term: 101, node: node(1) });
     let mut add = |source: u64, did: Did, at: i64, led: Led| {
@@ -273,7 +273,7 @@ fn two_lead_at_once_from_the_later_answer_to_the_earlier_last_question() {
         term,
     };
     let together = |samples: &[Sample]| {
-        check(&Account::default(), &Leaders { samples: samples.to_vec(), ..Leaders::default() }).together
+        check(&CheckedHistory::default(), &Leaders { samples: samples.to_vec(), ..Leaders::default() }).together
     };
     // a leads term 3 from 2 to 40, and b leads term 4 from 22 to 60.
     let both = [sample(0, 0, true, 3), sample(0, 40, true, 3), sample(1, 20, true, 4), sample(1, 60, true, 4)];

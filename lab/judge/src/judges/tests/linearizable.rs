@@ -6,7 +6,7 @@ use super::brute;
 use super::random::{Random, histories, history, key};
 use crate::Verdict;
 use crate::judges::Budget;
-use crate::judges::account::{Account, Covers, Did, Key, NEVER, NIL, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, NIL, Operation, Seen, Value};
 use crate::judges::just_in_time;
 use crate::judges::linearizable::{self, Choice, Model, by_inclusion, by_zones};
 use crate::judges::search::{self, Limit, Searched};
@@ -75,7 +75,7 @@ fn a_large_set_is_judged_at_once_and_a_lost_add_is_shown_with_the_read_that_miss
     let of = |without| Key { operations: (0..count).map(add).chain([read(without)]).collect(), ..Key::default() };
     assert_eq!(by_inclusion(&of(0)), Some(true));
     let lost = of(7_000);
-    let account = Account { keys: vec![lost.clone()], ..Account::default() };
+    let account = CheckedHistory { keys: vec![lost.clone()], ..CheckedHistory::default() };
     let report = linearizable::check(&account, Model::Set, &Budget::default(), Choice::Fastest);
     let sources: Vec<i64> = report.findings[0].witness.iter().map(|shown| shown.start).collect();
     assert_eq!((report.invalid, sources), (1, vec![69_990, 70_020, 200_100]), "{:?}", report.findings[0].why);
@@ -118,7 +118,7 @@ fn just_in_time_is_exact_for_registers() {
 #[test]
 fn a_register_of_which_much_is_unknown_is_refused_with_little_memory() {
     let (key, ..) = history(&mut Random(21), Model::CasRegister, 600, false, 3);
-    let account = Account { keys: vec![key], ..Account::default() };
+    let account = CheckedHistory { keys: vec![key], ..CheckedHistory::default() };
     let budget = Budget { memory_bytes: 16 << 20, ..Budget::default() };
     let report = linearizable::check(&account, Model::CasRegister, &budget, Choice::Fastest);
     assert_eq!(report.verdict, Verdict::Violated);

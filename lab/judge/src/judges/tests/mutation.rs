@@ -4,7 +4,7 @@ use super::brute;
 use super::random::{Random, Store, histories, history};
 use crate::Verdict;
 use crate::judges::Budget;
-use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use crate::judges::linearizable::{Choice, Model, check};
 
 const NEVER_WRITTEN: Value = Value(99);
@@ -13,7 +13,7 @@ const NEVER_WRITTEN: Value = Value(99);
 const MEMORY_BYTES: usize = 256 << 20;
 
 fn verdicts(key: Key, model: Model) -> Vec<Verdict> {
-    let account = Account { keys: vec![key], ..Account::default() };
+    let account = CheckedHistory { keys: vec![key], ..CheckedHistory::default() };
     let budget = Budget { memory_bytes: MEMORY_BYTES, ..Budget::default() };
     let of = |choice| check(&account, model, &budget, choice);
     let reports = [of(Choice::Fastest), of(Choice::SearchOnly)];

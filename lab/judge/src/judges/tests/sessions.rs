@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::random::{Random, histories, key};
-use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use crate::judges::indeterminate::{Miss, unexplained};
 use crate::judges::linearizable::Model;
 use crate::judges::promise::Always;
@@ -14,7 +14,7 @@ mod across;
 mod honest;
 
 fn check(key: &Key) -> Sessions {
-    sessions::check(&Account { keys: vec![key.clone()], ..Account::default() }, &Always)
+    sessions::check(&CheckedHistory { keys: vec![key.clone()], ..CheckedHistory::default() }, &Always)
 }
 
 /// The causal past of `values`, by its definition: each value, what its writer had read, and so on. A write

@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use super::brute;
 use super::random::{Random, histories, key};
 use super::sessions::{closure, cover_what_began_before, indeterminate_deletes, miss, repeat_some};
-use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use crate::judges::indeterminate::unexplained;
 use crate::judges::linearizable::Model;
 use crate::judges::promise::Always;
 use crate::judges::staleness::{self, Staleness};
 
 fn check(key: &Key) -> Staleness {
-    staleness::check(&Account { keys: vec![key.clone()], ..Account::default() }, &Always)
+    staleness::check(&CheckedHistory { keys: vec![key.clone()], ..CheckedHistory::default() }, &Always)
 }
 
 #[test]

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 //! Compares the estimate with the judgement of the whole history, event by event.
 
-use driftkv_judge::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use driftkv_judge::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use driftkv_judge::judges::promise::Always;
 use driftkv_judge::judges::staleness;
 
@@ -104,7 +104,7 @@ fn judged(operations: &[Operation]) -> (u64, u64) {
         ..operation.clone()
     };
     let key = Key { operations: operations.iter().map(unknown).collect(), ..Key::default() };
-    let found = staleness::check(&Account { keys: vec![key], ..Account::default() }, &Always).real_time;
+    let found = staleness::check(&CheckedHistory { keys: vec![key], ..CheckedHistory::default() }, &Always).real_time;
     (found.reads, found.stale)
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::super::random::{Random, histories};
 use super::{causal_past, closure, cover_what_began_before, put, read, violation_counts, writes, written};
-use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use crate::judges::promise::Always;
 use crate::judges::sessions;
 
@@ -85,8 +85,10 @@ fn across_keys_the_violations_are_those_of_the_definition() {
     for seed in 0..histories() / 2 {
         let mut random = Random(seed);
         let keys = keys(&mut random, 2 + seed as usize % 2);
-        let together =
-            violation_counts(&sessions::check(&Account { keys: keys.clone(), ..Account::default() }, &Always));
+        let together = violation_counts(&sessions::check(
+            &CheckedHistory { keys: keys.clone(), ..CheckedHistory::default() },
+            &Always,
+        ));
         let alone = keys.iter().map(|key| violation_counts(&super::check(key)));
         let alone =
             alone.fold([0; 4], |sum, of_key| std::array::from_fn(|guarantee| sum[guarantee] + of_key[guarantee]));
@@ -105,7 +107,7 @@ fn found(one: &[Operation], other: &[Operation]) -> [u64; 4] {
         ..Key::default()
     };
     violation_counts(&sessions::check(
-        &Account { keys: vec![key("a", one), key("b", other)], ..Account::default() },
+        &CheckedHistory { keys: vec![key("a", one), key("b", other)], ..CheckedHistory::default() },
         &Always,
     ))
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::violation_counts;
-use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use crate::judges::promise::Always;
 use crate::judges::sessions;
 use crate::judges::tests::random::{Random, histories};
@@ -89,7 +89,7 @@ fn one_copy_breaks_no_guarantee_though_writes_replace_everything_and_get_no_answ
     let mut opportunities = 0;
     for seed in 0..histories() {
         let keys = run(&mut Random(seed));
-        let found = sessions::check(&Account { keys: keys.clone(), ..Account::default() }, &Always);
+        let found = sessions::check(&CheckedHistory { keys: keys.clone(), ..CheckedHistory::default() }, &Always);
         assert_eq!(violation_counts(&found), [0; 4], "seed {seed}: {found:#?} {keys:#?}");
         assert_eq!(found.monotonic_for_all.violations, 0, "seed {seed}: {found:#?} {keys:#?}");
         opportunities += found.monotonic_writes.opportunities + found.writes_follow_reads.opportunities;
