@@ -3,7 +3,7 @@
 use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
 use super::datum::Datum;
-use crate::judges::account::{Did, Key, LIST_SYMBOLS, NEVER, NIL, Operation, Seen, TIME_MAX, Value};
+use crate::judges::account::{Key, LIST_SYMBOLS, NEVER, NIL, OpKind, Operation, Seen, TIME_MAX, Value};
 use crate::judges::linearizable::Model;
 
 use super::{ImportError, Imported};
@@ -156,36 +156,36 @@ impl Builder {
     }
 
     /// What the operation did to the key at `place`; `None` if it says nothing.
-    fn did(&mut self, act: &Act, place: usize) -> Result<Option<Did>, String> {
+    fn did(&mut self, act: &Act, place: usize) -> Result<Option<OpKind>, String> {
         let did = match (act.f.as_str(), self.model) {
             ("read" | "get" | "r", _) => {
                 // A read without an answer says nothing.
                 return if act.how == End::Ok {
-                    self.seen(place, &act.answer).map(|seen| Some(Did::Read(seen)))
+                    self.seen(place, &act.answer).map(|seen| Some(OpKind::Read(seen)))
                 } else {
                     Ok(None)
                 };
             }
             ("write" | "put" | "w" | "set", Model::Register | Model::CasRegister | Model::Append) => {
-                Did::Write(self.value(place, &act.asked)?)
+                OpKind::Write(self.value(place, &act.asked)?)
             }
             ("cas" | "compare-and-set", Model::CasRegister) => return self.swap(act, place),
-            ("append", Model::Append) => Did::Append(self.symbols(&act.asked, false)?.into()),
-            ("add", Model::Set) => Did::Add(self.value(place, &act.asked)?),
+            ("append", Model::Append) => OpKind::Append(self.symbols(&act.asked, false)?.into()),
+            ("add", Model::Set) => OpKind::Add(self.value(place, &act.asked)?),
             (f, model) => return Err(unknown(f, model)),
         };
         Ok((act.how != End::Failed).then_some(did))
     }
 
-    fn swap(&mut self, act: &Act, place: usize) -> Result<Option<Did>, String> {
+    fn swap(&mut self, act: &Act, place: usize) -> Result<Option<OpKind>, String> {
         let Datum::List(pair) = &act.asked else { return Err(format!("cas has {} instead of two values", act.asked)) };
         let [from, to] = &pair[..] else { return Err(format!("cas has {} instead of two values", act.asked)) };
         let (from, to) = (self.value(place, from)?, self.value(place, to)?);
         Ok(match act.how {
-            End::Ok | End::Unknown => Some(Did::Swap { from, to }),
+            End::Ok | End::Unknown => Some(OpKind::Swap { from, to }),
             // If an error stands in place of the pair, the swap was not tried.
             End::Failed if self.dialect.failed_swap_observes && matches!(act.answer, Datum::List(_)) => {
-                Some(Did::Differs(from))
+                Some(OpKind::Differs(from))
             }
             End::Failed => None,
         })

@@ -19,7 +19,9 @@ use foldhash::HashMap;
 use super::Imported;
 use crate::history::Status;
 use crate::history::{Answer, ContextIn, Header, Intent, Op, ReadError, Reader, Record, answer, read_all};
-use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Names, Odd, Operation, Seen, TIME_MAX, Value};
+use crate::judges::account::{
+    CheckedHistory, Covers, Key, NEVER, Names, Odd, OpKind, Operation, Seen, TIME_MAX, Value,
+};
 
 #[cfg(test)]
 mod tests;
@@ -185,7 +187,7 @@ impl Run {
         self.keys.len() - 1
     }
 
-    fn read(&mut self, place: usize, record: &Record) -> Did {
+    fn read(&mut self, place: usize, record: &Record) -> OpKind {
         let mut values = Vec::with_capacity(record.returned.len());
         for returned in &record.returned {
             let value = self.names.value(&returned.value_id);
@@ -206,7 +208,7 @@ impl Run {
             }
         }
         values.dedup();
-        Did::Read(Seen::Many(values.into()))
+        OpKind::Read(Seen::Many(values.into()))
     }
 
     /// Notes what is wrong with a value of the read that comes next.
@@ -215,7 +217,7 @@ impl Run {
         key.odd.push((key.operations.len(), value, odd));
     }
 
-    fn write(&mut self, place: usize, line: u64, record: &Record) -> Did {
+    fn write(&mut self, place: usize, line: u64, record: &Record) -> OpKind {
         let id = self.names.value(record.value_id.as_deref().unwrap_or_default());
         let operations = self.keys.get(place).map_or(0, |key| key.operations.len());
         if record.attempts > 1 {
@@ -235,7 +237,7 @@ impl Run {
             }
             Some(ContextIn { intent: Intent::AddSibling, .. }) | None => Covers::These(Box::default()),
         };
-        Did::Replace { id, is_delete: record.op == Op::Delete, covers }
+        OpKind::Replace { id, is_delete: record.op == Op::Delete, covers }
     }
 
     /// Treats values without a line as foreign. Returns the number of keys that have any.
@@ -247,7 +249,7 @@ impl Run {
         let of_nobody = self.names.value(UNSEEN_DELETE);
         for (key, foreign) in self.keys.iter().zip(&mut self.foreign) {
             let brought = key.operations.iter().filter_map(|operation| match &operation.did {
-                Did::Read(Seen::Many(values)) => Some(values),
+                OpKind::Read(Seen::Many(values)) => Some(values),
                 _ => None,
             });
             let unwritten = brought
@@ -270,7 +272,7 @@ impl Run {
         for Pending { key, place, .. } in &missing {
             let Some(key) = self.keys.get_mut(*key) else { continue };
             key.has_unknown_contexts = true;
-            if let Some(Did::Replace { covers, .. }) = key.operations.get_mut(*place).map(|write| &mut write.did) {
+            if let Some(OpKind::Replace { covers, .. }) = key.operations.get_mut(*place).map(|write| &mut write.did) {
                 *covers = Covers::Everything;
             }
         }
@@ -285,8 +287,8 @@ impl Run {
         for (_, key, place) in same {
             let values = shown.get_or_insert_default();
             match self.keys.get(*key).and_then(|key| key.operations.get(*place)).map(|operation| &operation.did) {
-                Some(Did::Read(Seen::Many(read))) => values.extend(read),
-                Some(Did::Replace { id, .. }) => values.push(*id),
+                Some(OpKind::Read(Seen::Many(read))) => values.extend(read),
+                Some(OpKind::Replace { id, .. }) => values.push(*id),
                 _ => {}
             }
         }
@@ -301,9 +303,9 @@ impl Run {
     /// key had not held before. They may also have deleted any key, which leaves no trace.
     fn has_concurrent_deletes(&self) -> bool {
         let has = |operation: &Operation, value: Value| match &operation.did {
-            Did::Read(Seen::Many(values)) => Some(values.binary_search(&value).is_ok()),
+            OpKind::Read(Seen::Many(values)) => Some(values.binary_search(&value).is_ok()),
             // Nothing older is left.
-            Did::Replace { covers: Covers::Everything, .. } if operation.is_known() => Some(false),
+            OpKind::Replace { covers: Covers::Everything, .. } if operation.is_known() => Some(false),
             _ => None,
         };
         let is_new = |key: &Key, value: Value| {
@@ -324,7 +326,7 @@ impl Run {
             // Nobody knows what an answer without a line showed.
             key.has_unknown_contexts |= shown.is_none();
             let write = key.operations.get_mut(place).map(|write| &mut write.did);
-            let Some(Did::Replace { id, covers, .. }) = write else { continue };
+            let Some(OpKind::Replace { id, covers, .. }) = write else { continue };
             let these = |shown: Vec<Value>| shown.into_iter().filter(|value| value != id).collect();
             *covers = shown.map_or(Covers::Everything, |shown| Covers::These(these(shown)));
         }

@@ -4,7 +4,7 @@
 use super::{Format, ImportError, Imported, read};
 use crate::Verdict;
 use crate::judges::Budget;
-use crate::judges::account::{Did, NEVER, NIL, Seen, Value};
+use crate::judges::account::{NEVER, NIL, OpKind, Seen, Value};
 use crate::judges::linearizable::{Choice, Model, Report, check};
 
 fn report(text: &str, format: Format, model: Model, initial: Option<&str>) -> Report {
@@ -37,8 +37,8 @@ INFO  jepsen.util - 0 :ok :read 2
 fn a_log_has_spaces_or_tabs_and_operations_without_an_end() {
     let imported = read(LOG, Format::JepsenLog, Model::CasRegister, None).unwrap();
     let operations = &imported.account.keys[0].operations;
-    assert_eq!(operations[0].did, Did::Read(Seen::One(NIL)));
-    let write = operations.iter().find(|operation| matches!(operation.did, Did::Write(_))).unwrap();
+    assert_eq!(operations[0].did, OpKind::Read(Seen::One(NIL)));
+    let write = operations.iter().find(|operation| matches!(operation.did, OpKind::Write(_))).unwrap();
     assert_eq!((write.end, write.source, write.process), (NEVER, 3, 1));
     assert_eq!(verdict(LOG, Format::JepsenLog, Model::CasRegister, None), Verdict::Holds);
     assert_eq!(
@@ -362,8 +362,8 @@ fn values_are_the_same_only_if_they_are_written_the_same() {
         None,
     );
     let account = imported.unwrap().account;
-    let values: Vec<&Did> = account.keys[0].operations.iter().map(|operation| &operation.did).collect();
-    assert_eq!(values, [&Did::Write(Value(1)), &Did::Write(Value(2))]);
+    let values: Vec<&OpKind> = account.keys[0].operations.iter().map(|operation| &operation.did).collect();
+    assert_eq!(values, [&OpKind::Write(Value(1)), &OpKind::Write(Value(2))]);
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub enum Seen {
 
 /// What an operation does.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Did {
+pub enum OpKind {
     /// Reads the key.
     Read(Seen),
     /// Replaces any value.
@@ -110,7 +110,7 @@ impl Key {
     }
 }
 
-impl Did {
+impl OpKind {
     /// Whether it never changes a state.
     pub fn only_observes(&self) -> bool {
         match self {
@@ -133,7 +133,7 @@ pub struct Operation {
     /// It took effect at this time or earlier; `NEVER` if the outcome is unknown.
     pub end: i64,
     /// What it did.
-    pub did: Did,
+    pub did: OpKind,
 }
 
 impl Operation {

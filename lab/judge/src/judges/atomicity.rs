@@ -6,7 +6,7 @@
 //! one repairs, so bisection finds the least.
 //! Both exist only for registers with unique values and without phantom or future reads.
 
-use super::account::{BEFORE_ALL, Did, Key, NEVER, Seen};
+use super::account::{BEFORE_ALL, Key, NEVER, OpKind, Seen};
 use super::zones::{self, Cluster, Ends};
 
 /// The numbers of one key, in the unit of its times.
@@ -90,7 +90,7 @@ fn shifted(key: &Key, clusters: &[Cluster], delta: i64) -> Vec<Cluster> {
         // write.
         let last = cluster.last_start.1.and_then(|last| key.operations.get(last));
         let read = last
-            .filter(|last| matches!(last.did, Did::Read(Seen::One(_))))
+            .filter(|last| matches!(last.did, OpKind::Read(Seen::One(_))))
             .map(|read| read.start.saturating_sub(delta));
         let start = read.map_or(written, |read| read.max(written));
         Cluster { last_start: (start, cluster.last_start.1), ..cluster.clone() }

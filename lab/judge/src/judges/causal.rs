@@ -26,7 +26,7 @@
 
 use foldhash::HashMap;
 
-use super::account::{Covers, Did, Key, NEVER, Operation, Seen, Value};
+use super::account::{Covers, Key, NEVER, OpKind, Operation, Seen, Value};
 use super::bits::Bits;
 use super::unknown;
 
@@ -100,7 +100,7 @@ impl Causes {
     pub(super) fn new(key: &Key) -> Option<Self> {
         let mut found: Vec<(Write, Value, &Covers)> = Vec::new();
         for (place, operation) in key.operations.iter().enumerate() {
-            if let Did::Replace { id, is_delete, covers } = &operation.did {
+            if let OpKind::Replace { id, is_delete, covers } = &operation.did {
                 let Operation { process, source, start, end, .. } = *operation;
                 let (is_delete, is_repeated) = (*is_delete, key.is_repeated(*id));
                 let is_indeterminate = is_delete && *covers == Covers::Everything && (end >= NEVER || is_repeated);
@@ -213,7 +213,7 @@ impl Causes {
     pub(super) fn reads(&self, key: &Key) -> Vec<Read> {
         let mut reads: Vec<Read> = Vec::new();
         for (place, operation) in key.operations.iter().enumerate() {
-            let Did::Read(Seen::Many(values)) = &operation.did else { continue };
+            let OpKind::Read(Seen::Many(values)) = &operation.did else { continue };
             if values.iter().any(|value| key.foreign.binary_search(value).is_ok()) {
                 continue;
             }

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 use foldhash::HashMap;
 
-use super::account::{Did, Key, NIL, Seen, Value};
+use super::account::{Key, NIL, OpKind, Seen, Value};
 
 /// Why no order exists. Operations are named by their places among the key's operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ struct Placed {
 /// Looks for a reason why no order explains `key`; `Ok(None)` means that it is linearizable. `Err`
 /// if the key has operations of another kind.
 pub(super) fn check(key: &Key) -> Result<Option<Fault>, ()> {
-    let is_known = |did: &Did| matches!(did, Did::Add(_) | Did::Read(Seen::Many(_) | Seen::Anything));
+    let is_known = |did: &OpKind| matches!(did, OpKind::Add(_) | OpKind::Read(Seen::Many(_) | Seen::Anything));
     if !key.operations.iter().all(|operation| is_known(&operation.did)) {
         return Err(());
     }
@@ -70,7 +70,7 @@ impl<'a> Chain<'a> {
     fn new(key: &'a Key) -> Result<Self, Fault> {
         let mut reads: Vec<(usize, &[Value])> = Vec::new();
         for (place, operation) in key.operations.iter().enumerate() {
-            if let Did::Read(Seen::Many(values)) = &operation.did {
+            if let OpKind::Read(Seen::Many(values)) = &operation.did {
                 reads.push((place, values));
             }
         }
@@ -117,7 +117,7 @@ impl<'a> Chain<'a> {
         }
         let mut adds: Vec<(usize, Value, i64, i64)> = Vec::new();
         for (place, operation) in key.operations.iter().enumerate() {
-            if let Did::Add(element) = operation.did {
+            if let OpKind::Add(element) = operation.did {
                 adds.push((place, element, operation.start, operation.end));
             }
         }

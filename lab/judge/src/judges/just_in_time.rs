@@ -26,7 +26,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use super::account::{Did, Key, Operation, Value};
+use super::account::{Key, OpKind, Operation, Value};
 use super::search::{Limit, Searched, Stuck};
 
 mod config;
@@ -237,7 +237,7 @@ impl Search {
 
 fn written(operation: &Operation) -> Option<Value> {
     match operation.did {
-        Did::Write(value) | Did::Swap { to: value, .. } => Some(value),
+        OpKind::Write(value) | OpKind::Swap { to: value, .. } => Some(value),
         _ => None,
     }
 }

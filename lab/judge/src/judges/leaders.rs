@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use foldhash::HashMap;
 use serde::Serialize;
 
-use super::account::{CheckedHistory, Did, Names, Value};
+use super::account::{CheckedHistory, Names, OpKind, Value};
 
 mod harm;
 mod moments;
@@ -129,7 +129,7 @@ pub fn check(account: &CheckedHistory, leaders: &Leaders) -> Leadership {
     let is_write = |moment: &&Moment| match moment.at {
         At::Operation { key, place } => {
             let operation = account.keys.get(key).and_then(|key| key.operations.get(place));
-            operation.is_some_and(|operation| matches!(operation.did, Did::Replace { .. }))
+            operation.is_some_and(|operation| matches!(operation.did, OpKind::Replace { .. }))
         }
         At::Sample(_) => false,
     };

@@ -27,7 +27,7 @@
 
 use std::time::Instant;
 
-use super::account::{Did, Key, NEVER, Operation, Seen, Value};
+use super::account::{Key, NEVER, OpKind, Operation, Seen, Value};
 use super::states::{Model, States};
 
 mod config;
@@ -200,11 +200,11 @@ impl Search<'_> {
 
 /// Groups operations of unknown outcome by their effect, each group in the order of the starts.
 fn groups(operations: &[Operation], model: Model) -> Vec<Vec<usize>> {
-    let mut numbers: HashMap<&Did, usize> = HashMap::new();
+    let mut numbers: HashMap<&OpKind, usize> = HashMap::new();
     let mut groups: Vec<Vec<usize>> = Vec::new();
     let observed = observed(operations, model);
     let is_needed = |operation: &Operation| match (&operation.did, &observed) {
-        (Did::Write(value) | Did::Swap { to: value, .. }, Some(observed)) => observed.contains(value),
+        (OpKind::Write(value) | OpKind::Swap { to: value, .. }, Some(observed)) => observed.contains(value),
         _ => true,
     };
     let mut unknown: Vec<(usize, &Operation)> = operations.iter().enumerate().collect();
@@ -223,9 +223,9 @@ fn groups(operations: &[Operation], model: Model) -> Vec<Vec<usize>> {
 /// The values of a register that somebody reads or expects. `None` if other values matter too.
 fn observed(operations: &[Operation], model: Model) -> Option<HashSet<Value>> {
     let is_register = matches!(model, Model::Register | Model::CasRegister);
-    let is_plain = is_register && !operations.iter().any(|operation| matches!(operation.did, Did::Differs(_)));
+    let is_plain = is_register && !operations.iter().any(|operation| matches!(operation.did, OpKind::Differs(_)));
     let value = |operation: &Operation| match operation.did {
-        Did::Read(Seen::One(value)) | Did::Swap { from: value, .. } => Some(value),
+        OpKind::Read(Seen::One(value)) | OpKind::Swap { from: value, .. } => Some(value),
         _ => None,
     };
     is_plain.then(|| operations.iter().filter_map(value).collect())

@@ -7,13 +7,13 @@
 
 use foldhash::{HashMap, HashSet};
 
-use super::account::{Covers, Did, Key, Operation, Seen, Value};
+use super::account::{Covers, Key, OpKind, Operation, Seen, Value};
 
 /// How many reads of `key` returned false siblings. `is_uncertain` tells by the source of a write
 /// whether it may have been applied twice.
 pub fn false_siblings(key: &Key, is_uncertain: &impl Fn(u64) -> bool) -> u64 {
     let reads = key.operations.iter().filter_map(|operation| match &operation.did {
-        Did::Read(Seen::Many(values)) if values.len() > 1 => Some(values.as_ref()),
+        OpKind::Read(Seen::Many(values)) if values.len() > 1 => Some(values.as_ref()),
         _ => None,
     });
     let mut reads = reads.peekable();
@@ -31,7 +31,7 @@ pub fn false_siblings(key: &Key, is_uncertain: &impl Fn(u64) -> bool) -> u64 {
 
 fn written(operation: &Operation) -> Option<(Value, &Operation)> {
     match &operation.did {
-        Did::Replace { id, .. } => Some((*id, operation)),
+        OpKind::Replace { id, .. } => Some((*id, operation)),
         _ => None,
     }
 }
@@ -44,7 +44,8 @@ fn covers_one(writes: &HashMap<Value, &Operation>, value: Value, sought: &HashSe
     let Some(oldest) = sought.iter().filter_map(start).min() else { return false };
     let (mut left, mut met) = (vec![value], HashSet::from_iter([value]));
     while let Some(next) = left.pop() {
-        let Some(Did::Replace { covers: Covers::These(covers), .. }) = writes.get(&next).map(|write| &write.did) else {
+        let Some(OpKind::Replace { covers: Covers::These(covers), .. }) = writes.get(&next).map(|write| &write.did)
+        else {
             continue;
         };
         for covered in covers.iter().filter(|covered| start(covered).is_some_and(|start| start >= oldest)) {
@@ -61,14 +62,14 @@ fn covers_one(writes: &HashMap<Value, &Operation>, value: Value, sought: &HashSe
 
 #[cfg(test)]
 mod tests {
-    use super::{Covers, Did, Key, Operation, Seen, Value, false_siblings};
+    use super::{Covers, Key, OpKind, Operation, Seen, Value, false_siblings};
 
-    fn operation(at: i64, did: Did) -> Operation {
+    fn operation(at: i64, did: OpKind) -> Operation {
         Operation { process: 0, source: at as u64, start: 10 * at, end: 10 * at + 5, did }
     }
 
     fn put(at: i64, covers: Covers) -> Operation {
-        operation(at, Did::Replace { id: Value(at as u32), is_delete: false, covers })
+        operation(at, OpKind::Replace { id: Value(at as u32), is_delete: false, covers })
     }
 
     fn these(covers: &[u32]) -> Covers {
@@ -77,7 +78,7 @@ mod tests {
 
     /// Four writes and a read. 2 replaces 1, 3 covers `third`, and 4 stands beside them all.
     fn key(third: Covers, brought: &[u32]) -> Key {
-        let read = operation(9, Did::Read(Seen::Many(brought.iter().copied().map(Value).collect())));
+        let read = operation(9, OpKind::Read(Seen::Many(brought.iter().copied().map(Value).collect())));
         let operations = vec![put(1, these(&[])), put(2, these(&[1])), put(3, third), put(4, these(&[])), read];
         Key { operations, ..Key::default() }
     }

@@ -29,7 +29,7 @@
 
 use serde::Serialize;
 
-use super::account::{BEFORE_ALL, CheckedHistory, Did, Key, NIL, Operation, Seen};
+use super::account::{BEFORE_ALL, CheckedHistory, Key, NIL, OpKind, Operation, Seen};
 use super::causal::{Causes, Read};
 use super::indeterminate::{Miss, unexplained};
 use super::promise::Promise;
@@ -159,7 +159,7 @@ impl Staleness {
         let versions = Versions::new(key, promise);
         let (mut misses, mut maybe_deleted) = (Vec::new(), 0);
         for (place, operation) in key.operations.iter().enumerate() {
-            let Did::Read(seen @ (Seen::One(_) | Seen::Many(_))) = &operation.did else { continue };
+            let OpKind::Read(seen @ (Seen::One(_) | Seen::Many(_))) = &operation.did else { continue };
             let brought = values(seen);
             self.reads += 1;
             self.conflicts += u64::from(brought.len() > 1);
@@ -182,7 +182,7 @@ impl Staleness {
         }
         let stale = unexplained(misses, &versions.indeterminate_deletes);
         let is_something = |miss: &&Miss<Found>| match key.operations.get(miss.what.read).map(|read| &read.did) {
-            Some(Did::Read(seen)) => !matches!(values(seen), [] | [NIL]),
+            Some(OpKind::Read(seen)) => !matches!(values(seen), [] | [NIL]),
             _ => false,
         };
         self.real_time.maybe_deleted += maybe_deleted - stale.iter().filter(is_something).count() as u64;

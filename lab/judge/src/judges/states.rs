@@ -6,7 +6,7 @@
 
 use foldhash::{HashMap, HashMapExt};
 
-use super::account::{Covers, Did, Key, NIL, Seen, Texts, Value};
+use super::account::{Covers, Key, NIL, OpKind, Seen, Texts, Value};
 
 /// Stands for all texts that nobody reads or writes. No answer tells them apart, whatever is
 /// appended, until something replaces them.
@@ -61,18 +61,18 @@ impl States {
     }
 
     /// The state after `did`; `None` if `did` is impossible in `state`.
-    pub(super) fn step(&mut self, state: u32, did: &Did) -> Option<u32> {
+    pub(super) fn step(&mut self, state: u32, did: &OpKind) -> Option<u32> {
         match did {
-            Did::Read(seen) => self.shows(state, seen).then_some(state),
-            Did::Write(value) => Some(value.0),
-            Did::Swap { from, to } => (from.0 == state).then_some(to.0),
-            Did::Differs(value) => (value.0 != state).then_some(state),
-            Did::Append(symbols) => Some(self.texts.find(Value(state), symbols).map_or(UNREAD, |text| text.0)),
-            Did::Add(value) => Some(self.replace(state, &[], Some(*value))),
-            Did::Replace { id, is_delete, covers } if self.model == Model::AnySibling => {
+            OpKind::Read(seen) => self.shows(state, seen).then_some(state),
+            OpKind::Write(value) => Some(value.0),
+            OpKind::Swap { from, to } => (from.0 == state).then_some(to.0),
+            OpKind::Differs(value) => (value.0 != state).then_some(state),
+            OpKind::Append(symbols) => Some(self.texts.find(Value(state), symbols).map_or(UNREAD, |text| text.0)),
+            OpKind::Add(value) => Some(self.replace(state, &[], Some(*value))),
+            OpKind::Replace { id, is_delete, covers } if self.model == Model::AnySibling => {
                 Some(self.replace_newest(state, covers, (!is_delete).then_some(*id)))
             }
-            Did::Replace { id, is_delete, covers } => {
+            OpKind::Replace { id, is_delete, covers } => {
                 let value = (!is_delete).then_some(*id);
                 Some(match covers {
                     Covers::These(covers) => self.replace(state, covers, value),

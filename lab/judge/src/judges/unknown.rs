@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use foldhash::{HashMap, HashMapExt};
 
-use super::account::{Did, Key, Operation, Seen, Value};
+use super::account::{Key, OpKind, Operation, Seen, Value};
 
 /// Returns for each write the end of the first read that returned it. Writes that no read returned
 /// before they ended are missing.
@@ -13,7 +13,7 @@ use super::account::{Did, Key, Operation, Seen, Value};
 /// Reads from the future do not count. With one of them the write would end before it began, and
 /// older writes would seem newer.
 pub(super) fn ends(key: &Key) -> HashMap<Value, i64> {
-    let is_read = |operation: &&Operation| matches!(operation.did, Did::Read(_));
+    let is_read = |operation: &&Operation| matches!(operation.did, OpKind::Read(_));
     let mut reads: Vec<i64> = key.operations.iter().filter(is_read).map(|read| read.end).collect();
     reads.sort_unstable();
     // Most writes are over before any read that began beside them.
@@ -27,7 +27,7 @@ pub(super) fn ends(key: &Key) -> HashMap<Value, i64> {
         return ends;
     }
     for operation in &key.operations {
-        let Did::Read(seen) = &operation.did else { continue };
+        let OpKind::Read(seen) = &operation.did else { continue };
         let is_early = |value: &&Value| writes.get(*value).is_some_and(|write| write.contains(&operation.end));
         for value in values(seen).iter().filter(is_early) {
             let end = ends.entry(*value).or_insert(operation.end);
@@ -40,7 +40,7 @@ pub(super) fn ends(key: &Key) -> HashMap<Value, i64> {
 /// The value that a write names, and the time from its start until just before its end.
 fn written(operation: &Operation) -> Option<(Value, Range<i64>)> {
     match &operation.did {
-        Did::Write(value) | Did::Replace { id: value, .. } => Some((*value, operation.start..operation.end)),
+        OpKind::Write(value) | OpKind::Replace { id: value, .. } => Some((*value, operation.start..operation.end)),
         _ => None,
     }
 }

@@ -15,7 +15,7 @@
 
 use foldhash::HashMap;
 
-use super::account::{BEFORE_ALL, Did, Key, NEVER, Operation, Seen, Value};
+use super::account::{BEFORE_ALL, Key, NEVER, OpKind, Operation, Seen, Value};
 
 /// A write with its reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,20 +59,20 @@ pub fn clusters(key: &Key) -> Result<(Vec<Cluster>, Option<Fault>), NotApplicabl
     let mut places = HashMap::from_iter([(key.initial, 0_usize)]);
     for (place, operation) in key.operations.iter().enumerate() {
         match &operation.did {
-            Did::Write(value) => {
+            OpKind::Write(value) => {
                 // With two writes of one value, nobody knows which of them a read returned.
                 if places.insert(*value, found.len()).is_some() {
                     return Err(NotApplicable);
                 }
                 found.push(Cluster::from_write(*value, place, operation));
             }
-            Did::Read(Seen::One(_) | Seen::Anything) => {}
+            OpKind::Read(Seen::One(_) | Seen::Anything) => {}
             _ => return Err(NotApplicable),
         }
     }
     let mut fault = None;
     for (place, operation) in key.operations.iter().enumerate() {
-        let Did::Read(Seen::One(value)) = &operation.did else { continue };
+        let OpKind::Read(Seen::One(value)) = &operation.did else { continue };
         match places.get(value).and_then(|cluster| found.get_mut(*cluster)) {
             Some(cluster) => {
                 cluster.add(place, operation);

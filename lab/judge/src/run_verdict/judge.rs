@@ -22,7 +22,7 @@ use super::{Conditions, Judged, Property, Quorums};
 use crate::Verdict;
 use crate::history::{ReadError, Record, final_read};
 use crate::import::{self, RunHistory};
-use crate::judges::account::{CheckedHistory, Did, Key, Names, Seen, Value};
+use crate::judges::account::{CheckedHistory, Key, Names, OpKind, Seen, Value};
 use crate::judges::linearizable::{self, Choice, Model, Report};
 use crate::judges::maps::Maps;
 use crate::judges::promise::Promise;
@@ -366,7 +366,7 @@ fn properties(
 fn shows_foreign_values(key: &Key) -> bool {
     let is_foreign = |value: &Value| key.foreign.binary_search(value).is_ok();
     key.operations.iter().any(|operation| match &operation.did {
-        Did::Read(Seen::Many(values)) => values.iter().any(is_foreign),
+        OpKind::Read(Seen::Many(values)) => values.iter().any(is_foreign),
         _ => false,
     })
 }

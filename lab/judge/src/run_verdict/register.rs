@@ -10,13 +10,13 @@
 //! The converse is false. Zones do not notice a lost sibling that nobody had read. `sessions` and
 //! the final read of the laboratory do.
 
-use crate::judges::account::{Did, Key, NIL, Operation, Seen};
+use crate::judges::account::{Key, NIL, OpKind, Operation, Seen};
 
 /// Whether `key` is a plain register.
 pub(super) fn is_register(key: &Key) -> bool {
     let does_fit = |operation: &Operation| match &operation.did {
-        Did::Replace { is_delete, .. } => !is_delete,
-        Did::Read(Seen::Many(values)) => values.len() <= 1,
+        OpKind::Replace { is_delete, .. } => !is_delete,
+        OpKind::Read(Seen::Many(values)) => values.len() <= 1,
         _ => false,
     };
     key.foreign.is_empty() && key.operations.iter().all(does_fit)
@@ -31,8 +31,8 @@ pub(super) fn as_register(key: Key) -> Key {
 
 fn plain(operation: Operation) -> Operation {
     let did = match operation.did {
-        Did::Replace { id, .. } => Did::Write(id),
-        Did::Read(Seen::Many(values)) => Did::Read(Seen::One(values.first().copied().unwrap_or(NIL))),
+        OpKind::Replace { id, .. } => OpKind::Write(id),
+        OpKind::Read(Seen::Many(values)) => OpKind::Read(Seen::One(values.first().copied().unwrap_or(NIL))),
         other => other,
     };
     Operation { did, ..operation }

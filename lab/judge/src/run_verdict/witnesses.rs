@@ -5,7 +5,7 @@ use foldhash::HashMap;
 
 use super::Property;
 use super::measures::Example;
-use crate::judges::account::{CheckedHistory, Did, Key, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Key, OpKind, Operation, Seen, Value};
 use crate::judges::linearizable::{Shown, shown};
 use crate::judges::sessions::{Guarantee, Sessions, Violation};
 use crate::judges::staleness::{Revived, Stale, StaleRead, Staleness, Strange, Wrong};
@@ -94,8 +94,8 @@ impl Witnesses<'_> {
             ),
         };
         let returned = match &operation.did {
-            Did::Read(Seen::Many(values)) => values.as_ref(),
-            Did::Read(Seen::One(value)) => std::slice::from_ref(value),
+            OpKind::Read(Seen::Many(values)) => values.as_ref(),
+            OpKind::Read(Seen::One(value)) => std::slice::from_ref(value),
             _ => &[],
         };
         let wrote = |operation: &Operation| written(operation).is_some_and(|value| returned.contains(&value));
@@ -171,7 +171,7 @@ impl Witnesses<'_> {
         let (last, value) = (key.operations.get(read)?, written(key.operations.get(back)?)?);
         let is_without = |(_, earlier): &(usize, &Operation)| {
             let is_same = property == Property::MonotonicForAll || earlier.process == last.process;
-            let is_without = matches!(&earlier.did, Did::Read(Seen::Many(values)) if !values.contains(&value));
+            let is_without = matches!(&earlier.did, OpKind::Read(Seen::Many(values)) if !values.contains(&value));
             is_same && is_without && earlier.precedes(last)
         };
         let earlier = key.operations.iter().enumerate().filter(is_without);
@@ -183,7 +183,7 @@ impl Witnesses<'_> {
         let (last, value) = (key.operations.get(read)?, written(key.operations.get(missed)?)?);
         let is_it = |earlier: &Operation| {
             let is_same = property == Property::MonotonicForAll || earlier.process == last.process;
-            let has_it = matches!(&earlier.did, Did::Read(Seen::Many(values)) if values.contains(&value));
+            let has_it = matches!(&earlier.did, OpKind::Read(Seen::Many(values)) if values.contains(&value));
             is_same && has_it && earlier.precedes(last)
         };
         let is_about_reads = matches!(property, Property::MonotonicReads | Property::MonotonicForAll);
@@ -219,7 +219,7 @@ impl Witnesses<'_> {
 
 fn written(operation: &Operation) -> Option<Value> {
     match &operation.did {
-        Did::Replace { id: value, .. } | Did::Write(value) => Some(*value),
+        OpKind::Replace { id: value, .. } | OpKind::Write(value) => Some(*value),
         _ => None,
     }
 }

@@ -9,7 +9,7 @@ use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{Failure, Intent, Put, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::time::Time;
-use driftkv_judge::judges::account::{self, CheckedHistory, Covers, Did, NEVER, Names, Operation, Seen, Value};
+use driftkv_judge::judges::account::{self, CheckedHistory, Covers, NEVER, Names, OpKind, Operation, Seen, Value};
 use driftkv_judge::judges::sessions::{self, Sessions};
 use driftkv_judge::judges::staleness::{self, Staleness};
 use driftkv_judge::run_verdict::{Promises, Property, Quorums};
@@ -177,14 +177,14 @@ impl History {
         for (place, call) in self.calls.iter().enumerate() {
             let did = match &call.what {
                 What::Get { is_monotonic, brought: Some(brought) } if is_wanted(*is_monotonic) => {
-                    Did::Read(Seen::Many(values(&mut names, brought)))
+                    OpKind::Read(Seen::Many(values(&mut names, brought)))
                 }
                 What::Put { request, is_delete, intent, seen } if call.refusals < call.attempts => {
                     let covers = match intent {
                         Intent::OverwriteAll => Covers::Everything,
                         _ => Covers::These(values(&mut names, seen)),
                     };
-                    Did::Replace { id: value(&mut names, *request), is_delete: *is_delete, covers }
+                    OpKind::Replace { id: value(&mut names, *request), is_delete: *is_delete, covers }
                 }
                 _ => continue,
             };
@@ -192,7 +192,7 @@ impl History {
             let key = keys.entry(name.clone()).or_insert_with(|| account::Key { name, ..account::Key::default() });
             let end = call.end.map_or(NEVER, |end| end.0 as i64);
             let (process, source, start) = (call.client as u32, place as u64, call.start.0 as i64);
-            if let (Did::Replace { id, .. }, true) = (&did, with_retries && call.attempts > 1) {
+            if let (OpKind::Replace { id, .. }, true) = (&did, with_retries && call.attempts > 1) {
                 let place = key.repeated.partition_point(|(other, _)| other < id);
                 key.repeated.insert(place, (*id, u32::try_from(call.attempts).unwrap_or(u32::MAX)));
             }

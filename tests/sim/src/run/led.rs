@@ -25,7 +25,7 @@ const OPERATIONS_MAX: usize = 60;
 type Value = Option<RequestId>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Did {
+enum OpKind {
     /// A strict read that saw this.
     Read(Value),
     Write(Value),
@@ -40,7 +40,7 @@ struct Operation {
     start: Time,
     /// `None`: the outcome is unknown.
     end: Option<Time>,
-    did: Did,
+    did: OpKind,
 }
 
 /// What an eventual read has shown.
@@ -93,7 +93,7 @@ impl Led {
                 (Request::Get(get), Ok(Reply::Get { siblings, context, by, .. })) => {
                     assert!(siblings.len() < 2, "a leader leaves no siblings");
                     let value = siblings.first().map(|payload| payload.request);
-                    self.end(&get.key, place, world.now, Did::Read(value));
+                    self.end(&get.key, place, world.now, OpKind::Read(value));
                     // An age is a length of time, which a clock that stands still cannot measure.
                     let is_aged = get.mode == ReadMode::Eventual && !world.has_stopped_clock() && !self.reaps;
                     if let Some(age_ms) = by.and_then(|by| by.age_ms).filter(|_| is_aged) {
@@ -108,8 +108,8 @@ impl Led {
                     self.clients[c].read.insert(put.key, (context, put.value.map(|_| put.request)));
                 }
                 (Request::Put(put), Err(Failure::Conflict | Failure::AlreadyExists { .. })) => {
-                    if let Some(Did::Swap(from, _)) = place.map(|place| self.history[&put.key][place].did) {
-                        self.end(&put.key, place, world.now, Did::Differs(from));
+                    if let Some(OpKind::Swap(from, _)) = place.map(|place| self.history[&put.key][place].did) {
+                        self.end(&put.key, place, world.now, OpKind::Differs(from));
                     }
                 }
                 (Request::Put(put), Err(failure))
@@ -123,7 +123,7 @@ impl Led {
         }
     }
 
-    fn end(&mut self, key: &Key, place: Option<usize>, now: Time, did: Did) {
+    fn end(&mut self, key: &Key, place: Option<usize>, now: Time, did: OpKind) {
         let history = self.history.entry(key.clone()).or_default();
         if let Some(operation) = place.and_then(|place| history.get_mut(place)) {
             (operation.end, operation.did) = (Some(now), did);
@@ -159,7 +159,7 @@ impl Led {
                 let mode = if is_monotonic { ReadMode::Linearizable } else { ReadMode::Eventual };
                 let get = Get { key: key.clone(), mode, max_age_ms: 0, r: 0, timeout_ms: 0 };
                 if is_monotonic {
-                    self.begin(&key, world.now, Did::Read(None));
+                    self.begin(&key, world.now, OpKind::Read(None));
                 }
                 self.send(world, c, Request::Get(get), is_monotonic.then_some(place));
             } else {
@@ -168,7 +168,7 @@ impl Led {
         }
     }
 
-    fn begin(&mut self, key: &Key, start: Time, did: Did) {
+    fn begin(&mut self, key: &Key, start: Time, did: OpKind) {
         self.history.entry(key.clone()).or_default().push(Operation { start, end: None, did });
     }
 
@@ -177,10 +177,10 @@ impl Led {
         let written = (!self.reaps || world.rng.random_range(0..3) > 0).then_some(request);
         let known = self.clients[c].read.get(&key).cloned();
         let (intent, context, did) = match (world.rng.random_range(0..10), known) {
-            (0, _) => (Intent::CreateOnly, Bytes::new(), Did::Swap(None, written)),
-            (1, _) => (Intent::OverwriteAll, Bytes::new(), Did::Write(written)),
-            (2.., Some((context, value))) => (Intent::WithContext, context, Did::Swap(value, written)),
-            _ => (Intent::WithContext, Bytes::new(), Did::Write(written)),
+            (0, _) => (Intent::CreateOnly, Bytes::new(), OpKind::Swap(None, written)),
+            (1, _) => (Intent::OverwriteAll, Bytes::new(), OpKind::Write(written)),
+            (2.., Some((context, value))) => (Intent::WithContext, context, OpKind::Swap(value, written)),
+            _ => (Intent::WithContext, Bytes::new(), OpKind::Write(written)),
         };
         self.begin(&key, world.now, did);
         let value = written.map(|_| Bytes::from(format!("v{}", self.next + 1)));
@@ -188,7 +188,7 @@ impl Led {
             .then(|| world.rng.random_range(1..600));
         if ttl_ms.is_some() {
             // The value may go at any time, because clocks jump. But it goes only once.
-            self.begin(&key, world.now, Did::Swap(written, None));
+            self.begin(&key, world.now, OpKind::Swap(written, None));
         }
         let put = Put {
             key,
@@ -236,8 +236,8 @@ impl Led {
 /// A write that was acknowledged before the time that a read names, and that the read has missed.
 fn missed(history: &[Operation], aged: Aged) -> Option<Operation> {
     let written = |operation: &Operation| match operation.did {
-        Did::Write(value) | Did::Swap(_, value) => value,
-        Did::Read(_) | Did::Differs(_) => None,
+        OpKind::Write(value) | OpKind::Swap(_, value) => value,
+        OpKind::Read(_) | OpKind::Differs(_) => None,
     };
     // A write of unknown outcome may have come at any later time.
     let shown_at = match aged.value {
@@ -260,11 +260,11 @@ fn has_order(history: &[Operation], done: u64, value: Value, seen: &mut HashSet<
     }
     left().filter(|(_, operation)| operation.start <= first_end).any(|(i, operation)| {
         let next = match operation.did {
-            Did::Read(seen) if operation.end.is_some() => (seen == value).then_some(value),
-            Did::Read(_) => None,
-            Did::Write(to) => Some(to),
-            Did::Swap(from, to) => (from == value).then_some(to),
-            Did::Differs(from) => (from != value).then_some(value),
+            OpKind::Read(seen) if operation.end.is_some() => (seen == value).then_some(value),
+            OpKind::Read(_) => None,
+            OpKind::Write(to) => Some(to),
+            OpKind::Swap(from, to) => (from == value).then_some(to),
+            OpKind::Differs(from) => (from != value).then_some(value),
         };
         // An operation of unknown outcome that would change nothing can be left out.
         let next = next.filter(|next| operation.end.is_some() || *next != value);
@@ -286,14 +286,14 @@ fn is_unknown(failure: &Failure) -> bool {
 mod tests {
     use super::*;
 
-    fn operation(start: u64, end: u64, did: Did) -> Operation {
+    fn operation(start: u64, end: u64, did: OpKind) -> Operation {
         Operation { start: Time(start), end: (end > 0).then_some(Time(end)), did }
     }
 
     #[test]
     fn a_read_may_miss_only_what_its_age_allows() {
         let (a, b) = (RequestId(1), RequestId(2));
-        let history = [operation(1, 2, Did::Write(Some(a))), operation(3, 5, Did::Write(Some(b)))];
+        let history = [operation(1, 2, OpKind::Write(Some(a))), operation(3, 5, OpKind::Write(Some(b)))];
         let misses = |value, complete_at| missed(&history, Aged { value, complete_at: Time(complete_at) }).is_some();
         assert!(misses(Some(a), 6) && misses(None, 3));
         assert!(!misses(Some(a), 5) && !misses(Some(b), 9) && !misses(None, 2));
@@ -302,11 +302,11 @@ mod tests {
     #[test]
     fn the_judge_tells_orders_from_none() {
         let (a, b) = (RequestId(1), RequestId(2));
-        let written = [operation(1, 2, Did::Write(Some(a))), operation(3, 0, Did::Swap(Some(a), Some(b)))];
+        let written = [operation(1, 2, OpKind::Write(Some(a))), operation(3, 0, OpKind::Swap(Some(a), Some(b)))];
         let judge = |more: &[Operation]| has_order(&[&written[..], more].concat(), 0, None, &mut HashSet::new());
-        assert!(judge(&[operation(4, 5, Did::Read(Some(a))), operation(6, 7, Did::Read(Some(b)))]));
-        assert!(!judge(&[operation(4, 5, Did::Read(Some(b))), operation(6, 7, Did::Read(Some(a)))]));
-        assert!(!judge(&[operation(4, 5, Did::Read(None))]));
-        assert!(!judge(&[operation(4, 5, Did::Differs(Some(a))), operation(6, 7, Did::Read(Some(a)))]));
+        assert!(judge(&[operation(4, 5, OpKind::Read(Some(a))), operation(6, 7, OpKind::Read(Some(b)))]));
+        assert!(!judge(&[operation(4, 5, OpKind::Read(Some(b))), operation(6, 7, OpKind::Read(Some(a)))]));
+        assert!(!judge(&[operation(4, 5, OpKind::Read(None))]));
+        assert!(!judge(&[operation(4, 5, OpKind::Differs(Some(a))), operation(6, 7, OpKind::Read(Some(a)))]));
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::read_run;
 use crate::Verdict;
-use crate::judges::account::{CheckedHistory, Covers, Did};
+use crate::judges::account::{CheckedHistory, Covers, OpKind};
 use crate::judges::linearizable::{Choice, Model, check};
 use crate::judges::promise::Always;
 use crate::judges::{Budget, sessions, staleness};
@@ -68,7 +68,9 @@ fn verdict(account: &CheckedHistory) -> Verdict {
 fn a_write_covers_what_the_answer_showed_whose_context_it_carried() {
     let (account, left_out) = read(&history(&["0.2"]));
     assert_eq!(left_out, 2, "what was not sent, and a read without an answer");
-    let Did::Replace { covers: Covers::These(covers), .. } = &account.keys[0].operations[3].did else { unreachable!() };
+    let OpKind::Replace { covers: Covers::These(covers), .. } = &account.keys[0].operations[3].did else {
+        unreachable!()
+    };
     let names: Vec<&str> = covers.iter().map(|value| account.names.name(*value)).collect();
     assert_eq!(names, ["0.0", "0.1"]);
     assert_eq!(verdict(&account), Verdict::Holds);
@@ -138,7 +140,7 @@ fn who_carries_the_context_of_the_read_of_a_read_modify_write_has_not_seen_its_w
     ];
     let (account, _) = read(&records);
     let nothing = |operation: &crate::judges::account::Operation| match &operation.did {
-        Did::Replace { covers, .. } => *covers == Covers::These(Box::default()),
+        OpKind::Replace { covers, .. } => *covers == Covers::These(Box::default()),
         _ => true,
     };
     assert!(account.keys[0].operations.iter().all(nothing), "{account:?}");

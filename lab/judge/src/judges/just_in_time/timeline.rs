@@ -4,7 +4,7 @@
 
 use foldhash::{HashMap, HashMapExt, HashSet};
 
-use crate::judges::account::{Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{Key, NEVER, OpKind, Operation, Seen, Value};
 
 /// How many known operations may be pending at once. Each has a bit.
 const SLOTS: usize = 128;
@@ -48,13 +48,13 @@ impl Effect {
         matches!(self, Self::Write(_) | Self::Swap(..))
     }
 
-    fn from_did(did: &Did, number: impl Fn(Value) -> u32) -> Option<Self> {
+    fn from_did(did: &OpKind, number: impl Fn(Value) -> u32) -> Option<Self> {
         Some(match did {
-            Did::Read(Seen::One(value)) => Self::Sees(number(*value)),
-            Did::Differs(value) => Self::Differs(number(*value)),
-            Did::Write(value) => Self::Write(number(*value)),
-            Did::Swap { from, to } if from == to => Self::Sees(number(*from)),
-            Did::Swap { from, to } => Self::Swap(number(*from), number(*to)),
+            OpKind::Read(Seen::One(value)) => Self::Sees(number(*value)),
+            OpKind::Differs(value) => Self::Differs(number(*value)),
+            OpKind::Write(value) => Self::Write(number(*value)),
+            OpKind::Swap { from, to } if from == to => Self::Sees(number(*from)),
+            OpKind::Swap { from, to } => Self::Swap(number(*from), number(*to)),
             _ => return None,
         })
     }
@@ -111,7 +111,7 @@ impl Timeline {
         let number = |value: Value| if observed.contains(&value) { value.0 } else { OTHER };
         let mut events = Vec::new();
         for (place, operation) in key.operations.iter().enumerate() {
-            if operation.did == Did::Read(Seen::Anything) {
+            if operation.did == OpKind::Read(Seen::Anything) {
                 continue;
             }
             let effect = Effect::from_did(&operation.did, number)?;
@@ -164,7 +164,7 @@ fn free_slot(pending: &[Pending]) -> Option<u8> {
 
 fn observed(operations: &[Operation]) -> HashSet<Value> {
     let value = |operation: &Operation| match operation.did {
-        Did::Read(Seen::One(value)) | Did::Swap { from: value, .. } | Did::Differs(value) => Some(value),
+        OpKind::Read(Seen::One(value)) | OpKind::Swap { from: value, .. } | OpKind::Differs(value) => Some(value),
         _ => None,
     };
     operations.iter().filter_map(value).collect()

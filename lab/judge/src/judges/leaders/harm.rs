@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use foldhash::{HashMap, HashMapExt};
 
 use super::Led;
-use crate::judges::account::{BEFORE_ALL, CheckedHistory, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{BEFORE_ALL, CheckedHistory, Key, NEVER, OpKind, Operation, Seen, Value};
 
 /// A read of an older leader that misses a write. Operations are named by their places among the
 /// key's operations.
@@ -78,7 +78,7 @@ struct Read {
 
 fn puts(key: &Key, answered: &HashMap<u64, Led>) -> Vec<Put> {
     let known = key.operations.iter().enumerate().filter(|(_, operation)| operation.is_known());
-    let puts = known.filter(|(_, operation)| matches!(operation.did, Did::Replace { is_delete: false, .. }));
+    let puts = known.filter(|(_, operation)| matches!(operation.did, OpKind::Replace { is_delete: false, .. }));
     let put = |(place, operation): (usize, &Operation)| {
         let term = answered.get(&operation.source)?.term;
         Some(Put { place, term, start: operation.start, end: operation.end })
@@ -90,7 +90,7 @@ fn reads(key: &Key, answered: &HashMap<u64, Led>) -> Vec<Read> {
     let mut ends: HashMap<Value, i64> = HashMap::new();
     let mut deletes: Vec<(i64, i64)> = Vec::new();
     for operation in &key.operations {
-        if let Did::Replace { id, is_delete, .. } = &operation.did {
+        if let OpKind::Replace { id, is_delete, .. } = &operation.did {
             ends.insert(*id, operation.end);
             deletes.extend(is_delete.then_some((operation.start, operation.end)));
         }
@@ -107,7 +107,7 @@ fn reads(key: &Key, answered: &HashMap<u64, Led>) -> Vec<Read> {
     };
     let mut reads = Vec::new();
     for (place, operation) in key.operations.iter().enumerate() {
-        let Did::Read(Seen::Many(values)) = &operation.did else { continue };
+        let OpKind::Read(Seen::Many(values)) = &operation.did else { continue };
         let brought = values.iter().map(|value| ends.get(value).copied().unwrap_or(NEVER)).max();
         let newest_end = brought.unwrap_or(BEFORE_ALL).max(deleted(operation.end));
         let term = answered.get(&operation.source).map(|led| led.term);

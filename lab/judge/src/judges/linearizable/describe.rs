@@ -1,6 +1,6 @@
 //! Puts operations and faults into words.
 
-use crate::judges::account::{CheckedHistory, Covers, Did, Key, NIL, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Key, NIL, OpKind, Seen, Value};
 use crate::judges::states::Model;
 use crate::judges::zones::{Cluster, Fault};
 
@@ -38,7 +38,7 @@ pub(super) fn of_fault(account: &CheckedHistory, key: &Key, clusters: &[Cluster]
 }
 
 /// Says what an operation did.
-pub(super) fn did(account: &CheckedHistory, key: &Key, did: &Did) -> String {
+pub(super) fn did(account: &CheckedHistory, key: &Key, did: &OpKind) -> String {
     let names = &account.names;
     // Only the append model has texts.
     let name = |value: &Value| match key.texts.is_used() {
@@ -53,15 +53,15 @@ pub(super) fn did(account: &CheckedHistory, key: &Key, did: &Did) -> String {
         format!("{{{}}}", listed.join(" "))
     };
     match did {
-        Did::Read(Seen::Anything) => "read".to_owned(),
-        Did::Read(Seen::One(value)) => format!("read {}", name(value)),
-        Did::Read(Seen::Many(values)) => format!("read {}", set(values)),
-        Did::Write(value) => format!("write {}", name(value)),
-        Did::Swap { from, to } => format!("cas {} {}", name(from), name(to)),
-        Did::Differs(value) => format!("cas from {}, refused", name(value)),
-        Did::Append(symbols) => format!("append {}", text(account, symbols)),
-        Did::Add(value) => format!("add {}", name(value)),
-        Did::Replace { id, is_delete, covers } => {
+        OpKind::Read(Seen::Anything) => "read".to_owned(),
+        OpKind::Read(Seen::One(value)) => format!("read {}", name(value)),
+        OpKind::Read(Seen::Many(values)) => format!("read {}", set(values)),
+        OpKind::Write(value) => format!("write {}", name(value)),
+        OpKind::Swap { from, to } => format!("cas {} {}", name(from), name(to)),
+        OpKind::Differs(value) => format!("cas from {}, refused", name(value)),
+        OpKind::Append(symbols) => format!("append {}", text(account, symbols)),
+        OpKind::Add(value) => format!("add {}", name(value)),
+        OpKind::Replace { id, is_delete, covers } => {
             let what = if *is_delete { "delete" } else { "put" };
             let over = match covers {
                 Covers::These(covers) => set(covers),

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::judges::account::{Did, Key, NEVER, Operation, Seen};
+use crate::judges::account::{Key, NEVER, OpKind, Operation, Seen};
 use crate::judges::states::{Model, States};
 
 /// How many of the next reads a state is compared with.
@@ -55,14 +55,14 @@ impl<'a> Config<'a> {
         order.sort_by_key(|place| operations.get(*place).map(|operation| (operation.start, operation.end)));
         let done = vec![0; order.len().div_ceil(64)];
         let groups = super::groups(operations, model);
-        let of = |wanted: fn(&Did) -> bool| -> Vec<usize> {
+        let of = |wanted: fn(&OpKind) -> bool| -> Vec<usize> {
             let is_wanted = |place: &usize| operations.get(*place).is_some_and(|operation| wanted(&operation.did));
             order.iter().enumerate().filter(|(_, place)| is_wanted(place)).map(|(number, _)| number).collect()
         };
         // Only texts and sets look ahead.
         let is_growing = matches!(model, Model::Append | Model::Set);
-        let reads = if is_growing { of(|did| matches!(did, Did::Read(_))) } else { Vec::new() };
-        let resets = if is_growing { of(|did| matches!(did, Did::Write(_))) } else { Vec::new() };
+        let reads = if is_growing { of(|did| matches!(did, OpKind::Read(_))) } else { Vec::new() };
+        let resets = if is_growing { of(|did| matches!(did, OpKind::Write(_))) } else { Vec::new() };
         Self {
             operations,
             order,
@@ -133,7 +133,7 @@ impl<'a> Config<'a> {
     /// Whether a remaining write may replace the current state and lead to what `read` returned.
     fn may_be_replaced(&self, states: &States, read: &Operation) -> bool {
         let leads = |write: &Operation| match (&write.did, seen(read)) {
-            (Did::Write(text), Some(seen)) => write.start <= read.end && states.leads_to(text.0, seen),
+            (OpKind::Write(text), Some(seen)) => write.start <= read.end && states.leads_to(text.0, seen),
             _ => false,
         };
         let unknown = |(number, group): (usize, &Vec<usize>)| {
@@ -286,7 +286,7 @@ impl<'a> Config<'a> {
 /// What `operation` returned; `None` if it is not a read.
 fn seen(operation: &Operation) -> Option<&Seen> {
     match &operation.did {
-        Did::Read(seen) => Some(seen),
+        OpKind::Read(seen) => Some(seen),
         _ => None,
     }
 }

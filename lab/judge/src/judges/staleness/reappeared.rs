@@ -10,7 +10,7 @@
 use foldhash::{HashMap, HashMapExt};
 
 use super::values;
-use crate::judges::account::{Covers, Did, Key, Operation, Value};
+use crate::judges::account::{Covers, Key, OpKind, Operation, Value};
 use crate::judges::causal::{Causes, Read, Write};
 use crate::judges::promise::Promise;
 
@@ -78,7 +78,7 @@ fn gone_before(key: &Key, promise: &dyn Promise) -> HashMap<Place, Reappearance>
     }
     let mut reads: Vec<(Place, &Operation, &[Value])> = Vec::new();
     for (place, operation) in key.operations.iter().enumerate() {
-        if let Did::Read(seen) = &operation.did
+        if let OpKind::Read(seen) = &operation.did
             && promise.overlaps(operation.source)
         {
             reads.push((place, operation, values(seen)));
@@ -90,7 +90,7 @@ fn gone_before(key: &Key, promise: &dyn Promise) -> HashMap<Place, Reappearance>
         values.iter().for_each(|value| returned.entry(*value).or_default().push(number));
     }
     for (place, write) in key.operations.iter().enumerate() {
-        let Did::Replace { id, .. } = &write.did else { continue };
+        let OpKind::Replace { id, .. } = &write.did else { continue };
         let Some(by) = returned.get(id).filter(|_| promise.overlaps(write.source) && !key.is_repeated(*id)) else {
             continue;
         };
@@ -124,7 +124,7 @@ fn replaced_by(
 ) -> Option<Place> {
     let mut by = None;
     for (place, operation) in key.operations.iter().enumerate() {
-        let Did::Replace { id, covers, .. } = &operation.did else { continue };
+        let OpKind::Replace { id, covers, .. } = &operation.did else { continue };
         let may_replace = match covers {
             // A late attempt may have come after the value.
             Covers::Everything => operation.end >= write.start || key.is_repeated(*id),

@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use super::reappeared::{self, Reappearance};
 use super::{Staleness, show, values};
-use crate::judges::account::{Covers, Did, Key, Operation, Value};
+use crate::judges::account::{Covers, Key, OpKind, Operation, Value};
 use crate::judges::causal::{Causes, Read};
 use crate::judges::promise::Promise;
 
@@ -52,7 +52,7 @@ impl Staleness {
         let promised = LazyCell::new(|| replaced_for_sure(key, promise));
         let back = reappeared::reads(key, causes, promise);
         for (read, operation) in key.operations.iter().enumerate() {
-            let Did::Read(seen) = &operation.did else { continue };
+            let OpKind::Read(seen) = &operation.did else { continue };
             let is_back = |gone: &HashMap<Value, (usize, Ended)>| {
                 let back = |value: &Value| gone.get(value).filter(|(_, (end, _))| *end < operation.start).copied();
                 values(seen).iter().find_map(back)
@@ -76,7 +76,7 @@ impl Staleness {
 /// What writes have replaced that reads must return, without the values that may be written again.
 fn replaced_for_sure(key: &Key, promise: &dyn Promise) -> HashMap<Value, (usize, Ended)> {
     let is_sure = |operation: &Operation| match &operation.did {
-        Did::Replace { covers: Covers::Everything, .. } if !promise.finds_everything() => false,
+        OpKind::Replace { covers: Covers::Everything, .. } if !promise.finds_everything() => false,
         _ => promise.overlaps(operation.source),
     };
     let mut gone = replaced(key, &is_sure);
@@ -97,10 +97,10 @@ fn replaced(key: &Key, is_wanted: &dyn Fn(&Operation) -> bool) -> HashMap<Value,
     let replacing = |(_, operation): &(usize, &Operation)| operation.is_known() && is_wanted(operation);
     for (place, operation) in key.operations.iter().enumerate().filter(replacing) {
         match &operation.did {
-            Did::Replace { covers: Covers::Everything, .. } => {
+            OpKind::Replace { covers: Covers::Everything, .. } => {
                 everything.push((operation.start, (operation.end, place)));
             }
-            Did::Replace { covers: Covers::These(values), .. } => {
+            OpKind::Replace { covers: Covers::These(values), .. } => {
                 // Who covers a value has read it.
                 for value in values {
                     written.get(value).into_iter().for_each(|(_, write)| note(*value, *write, (operation.end, place)));
@@ -131,7 +131,7 @@ fn first_to_end_from_each(writes: &mut [(i64, Ended)]) {
 /// The value that a write names, its end and its place.
 fn written((place, operation): (usize, &Operation)) -> Option<(Value, Ended)> {
     match &operation.did {
-        Did::Replace { id, .. } => Some((*id, (operation.end, place))),
+        OpKind::Replace { id, .. } => Some((*id, (operation.end, place))),
         _ => None,
     }
 }

@@ -4,7 +4,7 @@
 
 use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
-use crate::judges::account::{BEFORE_ALL, Covers, Did, Key, NEVER, NIL, Operation, Value};
+use crate::judges::account::{BEFORE_ALL, Covers, Key, NEVER, NIL, OpKind, Operation, Value};
 use crate::judges::promise::Promise;
 use crate::judges::unknown;
 
@@ -164,8 +164,8 @@ impl Acknowledged {
 /// at any time.
 fn written(key: &Key, operation: &Operation) -> Option<(Value, bool, bool)> {
     match &operation.did {
-        Did::Write(value) => Some((*value, false, key.is_repeated(*value))),
-        Did::Replace { id, is_delete, covers } => {
+        OpKind::Write(value) => Some((*value, false, key.is_repeated(*value))),
+        OpKind::Replace { id, is_delete, covers } => {
             Some((*id, *is_delete, key.is_repeated(*id) && *covers == Covers::Everything))
         }
         _ => None,

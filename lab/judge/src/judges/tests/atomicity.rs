@@ -3,7 +3,7 @@
 
 use super::brute;
 use super::random::{Random, histories};
-use crate::judges::account::{Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{Key, NEVER, OpKind, Operation, Seen, Value};
 use crate::judges::atomicity;
 use crate::judges::linearizable::Model;
 
@@ -26,7 +26,7 @@ fn stretched(key: &Key, by: i64) -> Key {
 }
 
 fn earlier(key: &Key, by: i64) -> Key {
-    changed(key, |operation| operation.start -= if matches!(operation.did, Did::Read(_)) { 2 * by } else { 0 })
+    changed(key, |operation| operation.start -= if matches!(operation.did, OpKind::Read(_)) { 2 * by } else { 0 })
 }
 
 /// Writes, and reads of their values, at random times.
@@ -37,7 +37,7 @@ fn chaos(random: &mut Random, count_max: usize) -> Key {
         let start = random.below(20) as i64;
         let end = start + random.below(8) as i64;
         let value = Value(if number < writes { number as u32 + 1 } else { random.below(writes + 1) as u32 });
-        let did = if number < writes { Did::Write(value) } else { Did::Read(Seen::One(value)) };
+        let did = if number < writes { OpKind::Write(value) } else { OpKind::Read(Seen::One(value)) };
         let end = if number < writes && random.chance(10) { NEVER } else { end };
         Operation { process: 0, source: number as u64, start, end, did }
     };

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::judges::account::{Covers, Did, Key, NEVER, NIL, Operation, Seen, Value};
+use crate::judges::account::{Covers, Key, NEVER, NIL, OpKind, Operation, Seen, Value};
 use crate::judges::linearizable::Model;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -49,15 +49,15 @@ fn search(key: &Key, model: Model, placed: &mut [bool], state: &State) -> bool {
     false
 }
 
-fn apply(key: &Key, model: Model, state: &State, did: &Did) -> Option<State> {
+fn apply(key: &Key, model: Model, state: &State, did: &OpKind) -> Option<State> {
     let mut after = state.clone();
     match did {
-        Did::Read(Seen::Anything) => {}
-        Did::Read(Seen::One(value)) if model == Model::Append => {
+        OpKind::Read(Seen::Anything) => {}
+        OpKind::Read(Seen::One(value)) if model == Model::Append => {
             (key.texts.symbols(*value) == state.text).then_some(())?;
         }
-        Did::Read(Seen::One(value)) => (*value == state.one).then_some(())?,
-        Did::Read(Seen::Many(values)) if model == Model::AnySibling => {
+        OpKind::Read(Seen::One(value)) => (*value == state.one).then_some(())?,
+        OpKind::Read(Seen::Many(values)) if model == Model::AnySibling => {
             let is_there = match (state.set.is_empty(), state.one) {
                 (true, _) => values.is_empty(),
                 (false, NIL) => state.set.iter().any(|held| values.contains(held)),
@@ -65,21 +65,21 @@ fn apply(key: &Key, model: Model, state: &State, did: &Did) -> Option<State> {
             };
             is_there.then_some(())?;
         }
-        Did::Read(Seen::Many(values)) => {
+        OpKind::Read(Seen::Many(values)) => {
             (values.iter().copied().collect::<BTreeSet<_>>() == state.set).then_some(())?;
         }
-        Did::Write(value) if model == Model::Append => after.text = key.texts.symbols(*value),
-        Did::Write(value) => after.one = *value,
-        Did::Swap { from, to } => {
+        OpKind::Write(value) if model == Model::Append => after.text = key.texts.symbols(*value),
+        OpKind::Write(value) => after.one = *value,
+        OpKind::Swap { from, to } => {
             (*from == state.one).then_some(())?;
             after.one = *to;
         }
-        Did::Differs(value) => (*value != state.one).then_some(())?,
-        Did::Append(symbols) => after.text.extend_from_slice(symbols),
-        Did::Add(value) => {
+        OpKind::Differs(value) => (*value != state.one).then_some(())?,
+        OpKind::Append(symbols) => after.text.extend_from_slice(symbols),
+        OpKind::Add(value) => {
             after.set.insert(*value);
         }
-        Did::Replace { id, is_delete, covers } => {
+        OpKind::Replace { id, is_delete, covers } => {
             after.set.retain(|held| matches!(covers, Covers::These(covers) if !covers.contains(held)));
             after.set.extend((!is_delete).then_some(*id));
             // The newest value, for the lenient model.

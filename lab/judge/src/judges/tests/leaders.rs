@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::random::{Random, histories};
-use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Key, NEVER, OpKind, Operation, Seen, Value};
 use crate::judges::leaders::{At, Leaders, Leadership, Led, Moment, Sample, SplitBrain, check};
 
 /// Random operations of two keys with terms, and random samples of three nodes.
@@ -40,12 +40,12 @@ fn chaos(random: &mut Random) -> (CheckedHistory, Leaders) {
     (CheckedHistory { keys: keys.into(), ..CheckedHistory::default() }, leaders)
 }
 
-fn put(source: u64, is_delete: bool) -> Did {
-    Did::Replace { id: Value(source as u32 + 1), is_delete, covers: Covers::Everything }
+fn put(source: u64, is_delete: bool) -> OpKind {
+    OpKind::Replace { id: Value(source as u32 + 1), is_delete, covers: Covers::Everything }
 }
 
-fn get(values: &[u32]) -> Did {
-    Did::Read(Seen::Many(values.iter().map(|value| Value(*value)).collect()))
+fn get(values: &[u32]) -> OpKind {
+    OpKind::Read(Seen::Many(values.iter().map(|value| Value(*value)).collect()))
 }
 
 /// Collects the moments independently: term, node, start, end, and whether it is a write.
@@ -110,13 +110,15 @@ fn a_leader_is_stale_iff_no_order_of_all_answers_has_terms_that_never_fall() {
 
 /// Whether `read` may show `write`, or something that replaced it.
 fn may_show(key: &Key, read: &Operation, write: &Operation) -> bool {
-    let Did::Read(Seen::Many(values)) = &read.did else { return false };
+    let OpKind::Read(Seen::Many(values)) = &read.did else { return false };
     let writer = |value: &Value| {
-        key.operations.iter().find(|other| matches!(&other.did, Did::Replace { id, .. } if id == value))
+        key.operations.iter().find(|other| matches!(&other.did, OpKind::Replace { id, .. } if id == value))
     };
     let brought = values.iter().any(|value| writer(value).is_none_or(|writer| writer.end >= write.start));
     let deleted = key.operations.iter().any(|other| {
-        matches!(other.did, Did::Replace { is_delete: true, .. }) && other.start <= read.end && other.end >= write.start
+        matches!(other.did, OpKind::Replace { is_delete: true, .. })
+            && other.start <= read.end
+            && other.end >= write.start
     });
     brought || deleted
 }
@@ -130,7 +132,8 @@ fn reads_that_miss_and_writes_that_are_lost_are_those_of_the_definitions() {
         let term = |operation: &Operation| leaders.answered.get(&operation.source).map(|led| led.term);
         let (mut overlooked, mut lost) = (BTreeSet::new(), BTreeSet::new());
         for (number, key) in account.keys.iter().enumerate() {
-            let is_put = |one: &&Operation| matches!(one.did, Did::Replace { is_delete: false, .. }) && one.end < NEVER;
+            let is_put =
+                |one: &&Operation| matches!(one.did, OpKind::Replace { is_delete: false, .. }) && one.end < NEVER;
             for write in key.operations.iter().filter(is_put) {
                 let reads = || key.operations.iter().filter(|one| one.did.only_observes());
                 let misses = |read: &Operation| write.end < read.start && !may_show(key, read, write);
@@ -204,7 +207,7 @@ fn honest(random: &mut Random) -> (CheckedHistory, Leaders, i64) {
 fn plant(kind: &str, account: &mut CheckedHistory, leaders: &mut Leaders, end: i64) {
     let node = |number: u32| Some(Value(number));
     let (old, new) = (Led { term: 100, node: node(0) }, Led { term: 101, node: node(1) });
-    let mut add = |source: u64, did: Did, at: i64, led: Led| {
+    let mut add = |source: u64, did: OpKind, at: i64, led: Led| {
         leaders.answered.insert(source, led);
         account.keys[3].operations.push(Operation { process: 0, source, start: end + at, end: end + at + 1, did });
     };

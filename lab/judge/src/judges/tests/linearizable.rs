@@ -6,7 +6,7 @@ use super::brute;
 use super::random::{Random, histories, history, key};
 use crate::Verdict;
 use crate::judges::Budget;
-use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, NIL, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Key, NEVER, NIL, OpKind, Operation, Seen, Value};
 use crate::judges::just_in_time;
 use crate::judges::linearizable::{self, Choice, Model, by_inclusion, by_zones};
 use crate::judges::search::{self, Limit, Searched};
@@ -67,10 +67,10 @@ fn inclusion_is_exact_for_sets_and_the_search_agrees() {
 #[test]
 fn a_large_set_is_judged_at_once_and_a_lost_add_is_shown_with_the_read_that_misses_it() {
     let count = 20_000;
-    let add = |number: u32| at(Did::Add(Value(number + 1)), i64::from(number) * 10, i64::from(number) * 10 + 25);
+    let add = |number: u32| at(OpKind::Add(Value(number + 1)), i64::from(number) * 10, i64::from(number) * 10 + 25);
     let read = |without: u32| {
         let values = (1..=count).filter(|value| *value != without).map(Value).collect();
-        at(Did::Read(Seen::Many(values)), i64::from(count) * 10 + 100, i64::from(count) * 10 + 101)
+        at(OpKind::Read(Seen::Many(values)), i64::from(count) * 10 + 100, i64::from(count) * 10 + 101)
     };
     let of = |without| Key { operations: (0..count).map(add).chain([read(without)]).collect(), ..Key::default() };
     assert_eq!(by_inclusion(&of(0)), Some(true));
@@ -83,7 +83,7 @@ fn a_large_set_is_judged_at_once_and_a_lost_add_is_shown_with_the_read_that_miss
 
 #[test]
 fn a_lost_add_is_shown_by_the_search_with_the_read_that_misses_it() {
-    let operations = vec![at(Did::Add(Value(1)), 0, 1), at(Did::Read(Seen::Many(Box::default())), 2, 3)];
+    let operations = vec![at(OpKind::Add(Value(1)), 0, 1), at(OpKind::Read(Seen::Many(Box::default())), 2, 3)];
     let Searched::Impossible(stuck) = searched(&Key { operations, ..Key::default() }, Model::Set) else {
         panic!("it is lost")
     };
@@ -137,12 +137,12 @@ fn a_text_that_is_replaced_now_and_then_is_judged_with_little_memory() {
         let symbols: Vec<u32> = vec![number + 1];
         if number % 40 == 7 {
             text = key.texts.append(NIL, &symbols);
-            operations.push(at(Did::Write(text), start, end));
+            operations.push(at(OpKind::Write(text), start, end));
         } else if number % 3 == 0 {
-            operations.push(at(Did::Read(Seen::One(text)), start, start + 95));
+            operations.push(at(OpKind::Read(Seen::One(text)), start, start + 95));
         } else {
             text = key.texts.append(text, &symbols);
-            operations.push(at(Did::Append(symbols.into()), start, end));
+            operations.push(at(OpKind::Append(symbols.into()), start, end));
         }
     }
     key.operations = operations;
@@ -151,7 +151,7 @@ fn a_text_that_is_replaced_now_and_then_is_judged_with_little_memory() {
     };
     assert_eq!(within(&key), Searched::Ordered);
     let lost = key.texts.append(NIL, &[900]);
-    key.operations.push(at(Did::Read(Seen::One(lost)), 9_000, 9_001));
+    key.operations.push(at(OpKind::Read(Seen::One(lost)), 9_000, 9_001));
     assert!(!is_valid(&within(&key)));
 }
 
@@ -190,10 +190,10 @@ fn a_witness_is_itself_not_linearizable_and_has_six_operations_at_most() {
 
 #[test]
 fn two_writes_of_one_value_are_not_for_zones() {
-    let did = [Did::Write(Value(1)), Did::Write(Value(1))];
+    let did = [OpKind::Write(Value(1)), OpKind::Write(Value(1))];
     assert_eq!(by_zones(&sequence(did)), None);
-    assert_eq!(by_zones(&Key { initial: Value(1), ..sequence([Did::Write(Value(1))]) }), None);
-    assert_eq!(by_zones(&sequence([Did::Add(Value(1))])), None);
+    assert_eq!(by_zones(&Key { initial: Value(1), ..sequence([OpKind::Write(Value(1))]) }), None);
+    assert_eq!(by_zones(&sequence([OpKind::Add(Value(1))])), None);
 }
 
 #[test]
@@ -203,8 +203,8 @@ fn a_put_of_unknown_outcome_can_hide_a_sibling_though_nobody_reads_its_value() {
     let mut key = sequence([
         put(1, &[]),
         put(2, &[1]),
-        Did::Replace { id: Value(3), is_delete: true, covers: Covers::These([Value(2)].into()) },
-        Did::Read(Seen::Many(Box::default())),
+        OpKind::Replace { id: Value(3), is_delete: true, covers: Covers::These([Value(2)].into()) },
+        OpKind::Read(Seen::Many(Box::default())),
     ]);
     key.operations[1].end = NEVER;
     assert_eq!(searched(&key, Model::Siblings), Searched::Ordered);
@@ -216,11 +216,11 @@ fn a_put_of_unknown_outcome_can_hide_a_sibling_though_nobody_reads_its_value() {
 fn a_write_of_what_is_there_may_be_needed_later() {
     // One write of 1 is over. Another write of 1 overlaps a write of 2. Then 2 and 1 are read. So
     // the second write of 1 must come last, although it changes nothing at first.
-    let read = |value, start| at(Did::Read(Seen::One(Value(value))), start, start + 1);
+    let read = |value, start| at(OpKind::Read(Seen::One(Value(value))), start, start + 1);
     let operations = vec![
-        at(Did::Write(Value(1)), 0, 1),
-        at(Did::Write(Value(1)), 10, 40),
-        at(Did::Write(Value(2)), 11, 20),
+        at(OpKind::Write(Value(1)), 0, 1),
+        at(OpKind::Write(Value(1)), 10, 40),
+        at(OpKind::Write(Value(2)), 11, 20),
         read(2, 22),
         read(1, 50),
     ];
@@ -231,8 +231,8 @@ fn a_write_of_what_is_there_may_be_needed_later() {
 #[test]
 fn a_budget_that_is_used_up_is_unknown() {
     // Many concurrent writes, and then a read of none of them. All subsets have to be tried.
-    let mut operations: Vec<_> = (1..40).map(|value| at(Did::Write(Value(value)), 0, 100)).collect();
-    operations.push(at(Did::Read(Seen::One(Value(99))), 200, 201));
+    let mut operations: Vec<_> = (1..40).map(|value| at(OpKind::Write(Value(value)), 0, 100)).collect();
+    operations.push(at(OpKind::Read(Seen::One(Value(99))), 200, 201));
     let key = Key { operations, initial: NIL, ..Key::default() };
     let within = |time, memory| search::check(&key, Model::Register, Instant::now() + time, memory, &|_| String::new());
     assert_eq!(within(Duration::ZERO, 1 << 40), Searched::GaveUp(Limit::Time));
@@ -240,17 +240,17 @@ fn a_budget_that_is_used_up_is_unknown() {
     assert_eq!(by_zones(&key), Some(false), "zones need no search");
 }
 
-fn put(id: u32, covers: &[u32]) -> Did {
+fn put(id: u32, covers: &[u32]) -> OpKind {
     let covers = Covers::These(covers.iter().map(|value| Value(*value)).collect());
-    Did::Replace { id: Value(id), is_delete: false, covers }
+    OpKind::Replace { id: Value(id), is_delete: false, covers }
 }
 
-fn at(did: Did, start: i64, end: i64) -> Operation {
+fn at(did: OpKind, start: i64, end: i64) -> Operation {
     Operation { process: 0, source: start as u64, start, end, did }
 }
 
 /// A key whose operations come one after the other.
-fn sequence(did: impl IntoIterator<Item = Did>) -> Key {
+fn sequence(did: impl IntoIterator<Item = OpKind>) -> Key {
     let operations = did.into_iter().enumerate().map(|(number, did)| at(did, 2 * number as i64, 2 * number as i64 + 1));
     Key { operations: operations.collect(), initial: NIL, ..Key::default() }
 }

@@ -4,7 +4,7 @@ use super::brute;
 use super::random::{Random, Store, histories, history};
 use crate::Verdict;
 use crate::judges::Budget;
-use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Key, NEVER, OpKind, Operation, Seen, Value};
 use crate::judges::linearizable::{Choice, Model, check};
 
 const NEVER_WRITTEN: Value = Value(99);
@@ -23,54 +23,54 @@ fn verdicts(key: Key, model: Model) -> Vec<Verdict> {
     reports.map(|report| report.verdict).to_vec()
 }
 
-fn many(values: impl IntoIterator<Item = Value>) -> Did {
+fn many(values: impl IntoIterator<Item = Value>) -> OpKind {
     let mut values: Vec<Value> = values.into_iter().collect();
     values.sort_unstable();
-    Did::Read(Seen::Many(values.into()))
+    OpKind::Read(Seen::Many(values.into()))
 }
 
 /// A read that an honest store would answer at its end.
-fn honest(store: &Store, model: Model) -> Did {
+fn honest(store: &Store, model: Model) -> OpKind {
     match model {
-        Model::Register | Model::CasRegister => Did::Read(Seen::One(store.one)),
-        Model::Append => Did::Read(Seen::One(store.text)),
+        Model::Register | Model::CasRegister => OpKind::Read(Seen::One(store.one)),
+        Model::Append => OpKind::Read(Seen::One(store.text)),
         _ => many(store.set.iter().copied()),
     }
 }
 
 /// One violation of each kind that the model can have.
 fn planted(key: &mut Key, store: &Store, model: Model, end: i64) -> Vec<(&'static str, Vec<Operation>)> {
-    let at = |did: Did, start: i64| Operation { process: 999, source: 999, start, end: start + 1, did };
-    let after = |did: Did| vec![at(did, end + 10)];
+    let at = |did: OpKind, start: i64| Operation { process: 999, source: 999, start, end: start + 1, did };
+    let after = |did: OpKind| vec![at(did, end + 10)];
     // These values are written and acknowledged after everything known, and no unknown operation
     // writes them.
     let (old, new) = (Value(97), Value(98));
     match model {
         Model::Register | Model::CasRegister => vec![
-            ("phantom", after(Did::Read(Seen::One(NEVER_WRITTEN)))),
+            ("phantom", after(OpKind::Read(Seen::One(NEVER_WRITTEN)))),
             (
                 "stale",
                 vec![
-                    at(Did::Write(old), end + 10),
-                    at(Did::Write(new), end + 20),
-                    at(Did::Read(Seen::One(old)), end + 30),
+                    at(OpKind::Write(old), end + 10),
+                    at(OpKind::Write(new), end + 20),
+                    at(OpKind::Read(Seen::One(old)), end + 30),
                 ],
             ),
-            ("future", vec![at(Did::Read(Seen::One(new)), end + 10), at(Did::Write(new), end + 20)]),
+            ("future", vec![at(OpKind::Read(Seen::One(new)), end + 10), at(OpKind::Write(new), end + 20)]),
         ],
         Model::Append => {
             let torn = key.texts.append(store.text, &[9]);
             vec![(
                 "lost append",
-                vec![at(Did::Append([9, 8].into()), end + 10), at(Did::Read(Seen::One(torn)), end + 20)],
+                vec![at(OpKind::Append([9, 8].into()), end + 10), at(OpKind::Read(Seen::One(torn)), end + 20)],
             )]
         }
         Model::Set => vec![
-            ("lost element", vec![at(Did::Add(new), end + 10), at(many(store.set.iter().copied()), end + 20)]),
+            ("lost element", vec![at(OpKind::Add(new), end + 10), at(many(store.set.iter().copied()), end + 20)]),
             ("phantom", after(many(store.set.iter().copied().chain([NEVER_WRITTEN])))),
         ],
         Model::Siblings | Model::AnySibling => {
-            let put = |id: Value, covers: Covers| Did::Replace { id, is_delete: false, covers };
+            let put = |id: Value, covers: Covers| OpKind::Replace { id, is_delete: false, covers };
             let first = at(put(old, Covers::Everything), end + 10);
             let over = at(put(new, Covers::These([old].into())), end + 20);
             let beside = at(put(new, Covers::These(Box::default())), end + 20);
@@ -78,7 +78,7 @@ fn planted(key: &mut Key, store: &Store, model: Model, end: i64) -> Vec<(&'stati
             // A write of unknown outcome that replaces everything may come between the two and hide
             // the first (seed 233).
             let may_hide = |operation: &Operation| {
-                !operation.is_known() && matches!(&operation.did, Did::Replace { covers: Covers::Everything, .. })
+                !operation.is_known() && matches!(&operation.did, OpKind::Replace { covers: Covers::Everything, .. })
             };
             if !key.operations.iter().any(may_hide) {
                 planted.push(("hidden", vec![first, beside, at(many([new]), end + 30)]));
@@ -116,8 +116,8 @@ fn what_is_planted_is_found_and_nothing_else() {
 
 #[test]
 fn a_delete_of_unknown_outcome_may_come_between_later_puts_and_hide_the_first() {
-    let put = |id: u32| Did::Replace { id: Value(id), is_delete: false, covers: Covers::These(Box::default()) };
-    let delete = Did::Replace { id: Value(1), is_delete: true, covers: Covers::Everything };
+    let put = |id: u32| OpKind::Replace { id: Value(id), is_delete: false, covers: Covers::These(Box::default()) };
+    let delete = OpKind::Replace { id: Value(1), is_delete: true, covers: Covers::Everything };
     let did = [(delete, 0, NEVER), (put(2), 10, 11), (put(3), 20, 21), (many([Value(3)]), 30, 31)];
     let operations =
         did.into_iter().map(|(did, start, end)| Operation { process: 0, source: start as u64, start, end, did });

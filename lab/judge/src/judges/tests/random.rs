@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::judges::account::{Covers, Did, Key, NEVER, NIL, Operation, Seen, Value};
+use crate::judges::account::{Covers, Key, NEVER, NIL, OpKind, Operation, Seen, Value};
 use crate::judges::linearizable::Model;
 
 /// SplitMix64.
@@ -85,49 +85,51 @@ pub(super) struct Store {
 }
 
 impl Store {
-    fn act(&mut self, random: &mut Random, key: &mut Key, model: Model, fresh: Value, wrong: bool) -> Did {
+    fn act(&mut self, random: &mut Random, key: &mut Key, model: Model, fresh: Value, wrong: bool) -> OpKind {
         self.past.push(fresh);
         // A lie may lose the effect of an operation that is acknowledged.
         let keep = !(wrong && random.chance(50));
         match (model, random.below(10)) {
-            (Model::Register | Model::CasRegister, 0..5) => Did::Read(Seen::One(self.any(random, wrong))),
-            (Model::CasRegister, 5) => Did::Differs(Value(self.one.0 + 1 + u32::from(wrong) * random.below(3) as u32)),
+            (Model::Register | Model::CasRegister, 0..5) => OpKind::Read(Seen::One(self.any(random, wrong))),
+            (Model::CasRegister, 5) => {
+                OpKind::Differs(Value(self.one.0 + 1 + u32::from(wrong) * random.below(3) as u32))
+            }
             (Model::CasRegister, 6..8) => {
                 let from = self.any(random, wrong);
                 self.one = if keep { fresh } else { self.one };
-                Did::Swap { from, to: fresh }
+                OpKind::Swap { from, to: fresh }
             }
             (Model::Register | Model::CasRegister, _) => {
                 self.one = if keep { fresh } else { self.one };
-                Did::Write(fresh)
+                OpKind::Write(fresh)
             }
             (Model::Append, 0..5) => {
                 let seen = if wrong { key.texts.append(Value(0), &[random.below(3) as u32]) } else { self.text };
-                Did::Read(Seen::One(seen))
+                OpKind::Read(Seen::One(seen))
             }
             (Model::Append, 5) => {
                 let text = key.texts.append(Value(0), &[fresh.0]);
                 self.text = if keep { text } else { self.text };
-                Did::Write(text)
+                OpKind::Write(text)
             }
             (Model::Append, _) => {
                 let symbols: Vec<u32> = (0..1 + random.below(2)).map(|_| random.below(3) as u32).collect();
                 let text = key.texts.append(self.text, &symbols);
                 self.text = if keep { text } else { self.text };
-                Did::Append(symbols.into())
+                OpKind::Append(symbols.into())
             }
             (_, 0..5) => {
                 let mut seen: BTreeSet<Value> = self.set.clone();
                 if wrong && !seen.remove(&fresh) {
                     seen.insert(Value([1, 100][random.below(2)] + random.below(4) as u32));
                 }
-                Did::Read(Seen::Many(seen.into_iter().collect()))
+                OpKind::Read(Seen::Many(seen.into_iter().collect()))
             }
             (Model::Set, _) => {
                 if keep {
                     self.set.insert(fresh);
                 }
-                Did::Add(fresh)
+                OpKind::Add(fresh)
             }
             (_, kind) => {
                 let covers: Box<[Value]> = self.set.iter().copied().filter(|_| random.chance(70)).collect();
@@ -137,7 +139,7 @@ impl Store {
                     self.set.retain(|held| matches!(&covers, Covers::These(covers) if !covers.contains(held)));
                     self.set.extend((!is_delete).then_some(fresh));
                 }
-                Did::Replace { id: fresh, is_delete, covers }
+                OpKind::Replace { id: fresh, is_delete, covers }
             }
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::random::{Random, histories, key};
-use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Key, NEVER, OpKind, Operation, Seen, Value};
 use crate::judges::indeterminate::{Miss, unexplained};
 use crate::judges::linearizable::Model;
 use crate::judges::promise::Always;
@@ -26,8 +26,8 @@ pub(super) fn closure(key: &Key, values: impl Iterator<Item = Value>, certain: b
     let mut left: Vec<(Value, i64)> = values.map(|value| (value, NEVER)).collect();
     while let Some((value, until)) = left.pop() {
         causal_past.insert(value);
-        let is_it = |operation: &&Operation| matches!(&operation.did, Did::Replace { id, .. } if *id == value);
-        let Some(Operation { start, end, did: Did::Replace { covers, .. }, .. }) = key.operations.iter().find(is_it)
+        let is_it = |operation: &&Operation| matches!(&operation.did, OpKind::Replace { id, .. } if *id == value);
+        let Some(Operation { start, end, did: OpKind::Replace { covers, .. }, .. }) = key.operations.iter().find(is_it)
         else {
             continue;
         };
@@ -60,7 +60,7 @@ pub(super) fn first_end(key: &Key, value: Value, end: i64) -> i64 {
 
 fn reads(key: &Key) -> impl Iterator<Item = (&Operation, &[Value])> {
     key.operations.iter().filter_map(|read| match &read.did {
-        Did::Read(Seen::Many(values)) => Some((read, &values[..])),
+        OpKind::Read(Seen::Many(values)) => Some((read, &values[..])),
         _ => None,
     })
 }
@@ -75,7 +75,7 @@ pub(super) fn indeterminate_deletes(key: &Key) -> Vec<i64> {
 }
 
 fn is_indeterminate(key: &Key, id: Value, write: &Operation) -> bool {
-    let is_delete = matches!(write.did, Did::Replace { is_delete: true, covers: Covers::Everything, .. });
+    let is_delete = matches!(write.did, OpKind::Replace { is_delete: true, covers: Covers::Everything, .. });
     is_delete && (write.end == NEVER || key.is_repeated(id))
 }
 
@@ -85,7 +85,7 @@ pub(super) fn miss(key: &Key, read: &Operation, values: &[Value], due: &BTreeSet
         let write = writes(key).find(|(other, _)| *other == id).map(|(_, write)| write);
         write.is_some_and(|write| is_indeterminate(key, id, write))
     };
-    let is_delete = |write: &Operation| matches!(write.did, Did::Replace { is_delete: true, .. });
+    let is_delete = |write: &Operation| matches!(write.did, OpKind::Replace { is_delete: true, .. });
     let deletes = writes(key).filter(|(_, write)| is_delete(write) && write.start <= read.end).map(|(id, _)| id);
     let sure =
         deletes.filter(|id| !is_indeterminate(*id)).chain(values.iter().copied().filter(|value| written(key, *value)));
@@ -100,7 +100,7 @@ pub(super) fn cover_what_began_before(key: &mut Key) {
     let begun: Vec<(Value, i64)> = writes(key).map(|(id, write)| (id, write.start)).collect();
     for operation in &mut key.operations {
         let start = operation.start;
-        if let Did::Replace { covers: Covers::These(values), .. } = &mut operation.did {
+        if let OpKind::Replace { covers: Covers::These(values), .. } = &mut operation.did {
             let seen = values.iter().copied().filter(|value| begun.iter().any(|(id, at)| id == value && *at < start));
             *values = seen.collect();
         }
@@ -110,7 +110,7 @@ pub(super) fn cover_what_began_before(key: &mut Key) {
 /// Marks some of the writes that replaced everything as retried.
 pub(super) fn repeat_some(random: &mut Random, key: &mut Key) {
     let everything = key.operations.iter().filter_map(|operation| match &operation.did {
-        Did::Replace { id, covers: Covers::Everything, .. } => Some(*id),
+        OpKind::Replace { id, covers: Covers::Everything, .. } => Some(*id),
         _ => None,
     });
     let repeated: BTreeSet<Value> = everything.filter(|_| random.chance(20)).collect();
@@ -119,14 +119,14 @@ pub(super) fn repeat_some(random: &mut Random, key: &mut Key) {
 
 /// The causal past of what `read` returned, with the deletes that may have taken effect.
 pub(super) fn causal_past(key: &Key, read: &Operation, values: &[Value]) -> BTreeSet<Value> {
-    let is_delete = |write: &Operation| matches!(write.did, Did::Replace { is_delete: true, .. });
+    let is_delete = |write: &Operation| matches!(write.did, OpKind::Replace { is_delete: true, .. });
     let deletes = writes(key).filter(|(_, write)| is_delete(write) && write.start <= read.end).map(|(id, _)| id);
     closure(key, values.iter().copied().filter(|value| written(key, *value)).chain(deletes), false)
 }
 
 fn writes(key: &Key) -> impl Iterator<Item = (Value, &Operation)> {
     key.operations.iter().filter_map(|operation| match &operation.did {
-        Did::Replace { id, .. } => Some((*id, operation)),
+        OpKind::Replace { id, .. } => Some((*id, operation)),
         _ => None,
     })
 }
@@ -199,13 +199,13 @@ fn put(process: u32, id: u32, covers: &[u32], start: i64) -> Operation {
         source: 0,
         start,
         end: start + 1,
-        did: Did::Replace { id: Value(id), is_delete: false, covers },
+        did: OpKind::Replace { id: Value(id), is_delete: false, covers },
     }
 }
 
 fn read(process: u32, values: &[u32], start: i64) -> Operation {
     let seen = Seen::Many(values.iter().map(|value| Value(*value)).collect());
-    Operation { process, source: 0, start, end: start + 1, did: Did::Read(seen) }
+    Operation { process, source: 0, start, end: start + 1, did: OpKind::Read(seen) }
 }
 
 fn found(operations: &[Operation]) -> [u64; 4] {
@@ -252,7 +252,7 @@ fn one_that_replaced_everything_has_seen_nothing_that_began_after_it_had_ended()
         source: 0,
         start,
         end,
-        did: Did::Replace { id: Value(id), is_delete: false, covers: Covers::Everything },
+        did: OpKind::Replace { id: Value(id), is_delete: false, covers: Covers::Everything },
     };
     let chain = [put(0, 1, 0, 10), put(1, 2, 9, 20), put(2, 3, 19, 30)];
     let with = |more: &[Operation]| found(&[&chain[..], more].concat());
@@ -265,7 +265,7 @@ fn one_that_replaced_everything_has_seen_nothing_that_began_after_it_had_ended()
 #[test]
 fn what_is_missed_for_a_write_that_was_sent_again_is_missed_for_a_reason() {
     let everything = |process: u32, id: u32, start: i64| Operation {
-        did: Did::Replace { id: Value(id), is_delete: false, covers: Covers::Everything },
+        did: OpKind::Replace { id: Value(id), is_delete: false, covers: Covers::Everything },
         ..put(process, id, &[], start)
     };
     let operations = [everything(0, 1, 0), everything(1, 2, 10), read(1, &[1], 20)];
@@ -281,7 +281,7 @@ fn what_is_missed_for_a_write_that_was_sent_again_is_missed_for_a_reason() {
 #[test]
 fn a_retried_overwrite_hides_nothing_from_those_who_replaced_it_before() {
     let first = Operation {
-        did: Did::Replace { id: Value(1), is_delete: false, covers: Covers::Everything },
+        did: OpKind::Replace { id: Value(1), is_delete: false, covers: Covers::Everything },
         ..put(0, 1, &[], 0)
     };
     let after = |second: Operation, third: Operation| {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::brute;
 use super::random::{Random, histories, key};
 use super::sessions::{closure, cover_what_began_before, indeterminate_deletes, miss, repeat_some};
-use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Key, NEVER, OpKind, Operation, Seen, Value};
 use crate::judges::indeterminate::unexplained;
 use crate::judges::linearizable::Model;
 use crate::judges::promise::Always;
@@ -26,12 +26,14 @@ fn a_read_is_causally_stale_iff_an_acknowledged_write_is_not_below_what_it_broug
         repeat_some(&mut random, &mut key);
         let found = check(&key).causal;
         let reads = key.operations.iter().filter_map(|read| match &read.did {
-            Did::Read(Seen::Many(values)) => Some((read, values)),
+            OpKind::Read(Seen::Many(values)) => Some((read, values)),
             _ => None,
         });
         let acknowledged = |read: &Operation| {
             let before = key.operations.iter().filter(|write| write.end < read.start);
-            before.filter_map(|write| if let Did::Replace { id, .. } = &write.did { Some(*id) } else { None }).collect()
+            before
+                .filter_map(|write| if let OpKind::Replace { id, .. } = &write.did { Some(*id) } else { None })
+                .collect()
         };
         let misses = reads.filter_map(|(read, values)| miss(&key, read, values, &acknowledged(read)));
         let expected = unexplained(misses.collect(), &indeterminate_deletes(&key)).len() as u64;
@@ -47,10 +49,10 @@ fn cover_what_was_there(key: &mut Key) {
     for operation in &mut key.operations {
         let start = operation.start;
         let was_there = |value: &Value| {
-            let writes = |other: &&Operation| matches!(&other.did, Did::Replace { id, .. } if id == value);
+            let writes = |other: &&Operation| matches!(&other.did, OpKind::Replace { id, .. } if id == value);
             before.operations.iter().find(writes).is_some_and(|write| write.end < start)
         };
-        if let Did::Replace { covers: Covers::These(values), .. } = &mut operation.did {
+        if let OpKind::Replace { covers: Covers::These(values), .. } = &mut operation.did {
             *values = values.iter().copied().filter(was_there).collect();
         }
     }
@@ -81,18 +83,19 @@ fn a_read_is_stale_in_real_time_iff_a_newer_write_had_ended_before_it() {
         let found = check(&key).real_time;
         let mut expected = BTreeSet::new();
         for (place, read) in key.operations.iter().enumerate() {
-            let Did::Read(Seen::One(value)) = read.did else { continue };
-            let write = key.operations.iter().find(|write| write.did == Did::Write(value));
+            let OpKind::Read(Seen::One(value)) = read.did else { continue };
+            let write = key.operations.iter().find(|write| write.did == OpKind::Write(value));
             if write.is_none_or(|write| write.start > read.end) && value != key.initial {
                 continue;
             }
             // A read that ended before the write began does not say when the write was over.
             let began = write.map_or(i64::MIN, |write| write.start);
-            let of_value = |other: &&Operation| other.did == Did::Read(Seen::One(value)) && other.end >= began;
+            let of_value = |other: &&Operation| other.did == OpKind::Read(Seen::One(value)) && other.end >= began;
             let first_read = key.operations.iter().filter(of_value).map(|other| other.end).min().unwrap();
             let end = write.map_or(i64::MIN, |write| write.end.min(first_read));
-            let newer =
-                |other: &&Operation| matches!(other.did, Did::Write(_)) && other.start > end && other.end < read.start;
+            let newer = |other: &&Operation| {
+                matches!(other.did, OpKind::Write(_)) && other.start > end && other.end < read.start
+            };
             let count = key.operations.iter().filter(newer).count() as u64;
             if count > 0 {
                 expected.insert((place, count));
@@ -108,7 +111,7 @@ fn a_read_is_stale_in_real_time_iff_a_newer_write_had_ended_before_it() {
     assert!(stale > 100 && behind > 1, "{stale}, {behind}");
 }
 
-fn at(did: Did, start: i64, end: i64) -> Operation {
+fn at(did: OpKind, start: i64, end: i64) -> Operation {
     Operation { process: 0, source: 0, start, end, did }
 }
 
@@ -119,9 +122,13 @@ fn check_all(operations: Vec<Operation>) -> Staleness {
 #[test]
 fn a_write_between_is_enough_though_a_later_end_overlaps() {
     // A comparison with only the write that ended last would call this read fresh.
-    let write = |value, start, end| at(Did::Write(Value(value)), start, end);
-    let found =
-        check_all(vec![write(1, 0, 10), write(2, 11, 12), write(3, 1, 20), at(Did::Read(Seen::One(Value(1))), 21, 22)]);
+    let write = |value, start, end| at(OpKind::Write(Value(value)), start, end);
+    let found = check_all(vec![
+        write(1, 0, 10),
+        write(2, 11, 12),
+        write(3, 1, 20),
+        at(OpKind::Read(Seen::One(Value(1))), 21, 22),
+    ]);
     assert_eq!((found.real_time.reads, found.real_time.stale), (1, 1));
     assert_eq!((found.real_time.ages, found.real_time.behind), (vec![21 - 12], vec![(1, 2)]));
 }
@@ -130,8 +137,8 @@ fn a_write_between_is_enough_though_a_later_end_overlaps() {
 /// newer.
 #[test]
 fn a_read_from_the_future_does_not_end_a_write_of_unknown_outcome() {
-    let write = |value, start, end| at(Did::Write(Value(value)), start, end);
-    let read = |value, start, end| at(Did::Read(Seen::One(Value(value))), start, end);
+    let write = |value, start, end| at(OpKind::Write(Value(value)), start, end);
+    let read = |value, start, end| at(OpKind::Read(Seen::One(Value(value))), start, end);
     let found = check_all(vec![write(2, 8, NEVER), write(3, 6, 7), read(2, 5, 5), read(2, 9, 12)]);
     assert_eq!((found.future, found.real_time.reads, found.real_time.stale), (1, 1, 0), "3 was over before 2 began");
     let found = check_all(vec![write(2, 8, NEVER), write(3, 9, 10), read(2, 5, 5), read(2, 11, 12)]);
@@ -142,8 +149,8 @@ fn a_read_from_the_future_does_not_end_a_write_of_unknown_outcome() {
 
 #[test]
 fn equal_stamps_are_concurrent() {
-    let write = |value, start, end| at(Did::Write(Value(value)), start, end);
-    let read = |start| at(Did::Read(Seen::One(Value(1))), start, 30);
+    let write = |value, start, end| at(OpKind::Write(Value(value)), start, end);
+    let read = |start| at(OpKind::Read(Seen::One(Value(1))), start, 30);
     assert_eq!(
         check_all(vec![write(1, 0, 10), write(2, 10, 20), read(25)]).real_time.stale,
         0,
@@ -160,10 +167,10 @@ fn equal_stamps_are_concurrent() {
 #[test]
 fn phantom_future_and_conflicting_reads_are_counted_apart() {
     let put = |id: u32, covers: &[Value], start, end| {
-        at(Did::Replace { id: Value(id), is_delete: false, covers: Covers::These(covers.into()) }, start, end)
+        at(OpKind::Replace { id: Value(id), is_delete: false, covers: Covers::These(covers.into()) }, start, end)
     };
     let read = |values: &[u32], start, end| {
-        at(Did::Read(Seen::Many(values.iter().map(|value| Value(*value)).collect())), start, end)
+        at(OpKind::Read(Seen::Many(values.iter().map(|value| Value(*value)).collect())), start, end)
     };
     let found = check_all(vec![
         put(1, &[], 0, 1),
@@ -179,13 +186,13 @@ fn phantom_future_and_conflicting_reads_are_counted_apart() {
 #[test]
 fn what_a_delete_had_seen_is_revived_and_what_stood_beside_is_not_stale() {
     let put = |id: u32, start| {
-        let did = Did::Replace { id: Value(id), is_delete: false, covers: Covers::These(Box::default()) };
+        let did = OpKind::Replace { id: Value(id), is_delete: false, covers: Covers::These(Box::default()) };
         at(did, start, start + 1)
     };
     let delete = |covers: &[Value], start, end| {
-        at(Did::Replace { id: Value(9), is_delete: true, covers: Covers::These(covers.into()) }, start, end)
+        at(OpKind::Replace { id: Value(9), is_delete: true, covers: Covers::These(covers.into()) }, start, end)
     };
-    let read = |value, start| at(Did::Read(Seen::Many([Value(value)].into())), start, start + 1);
+    let read = |value, start| at(OpKind::Read(Seen::Many([Value(value)].into())), start, start + 1);
     let counts = |found: Staleness| (found.revived, found.real_time.stale, found.real_time.maybe_deleted);
     let two = [put(1, 0), put(2, 10)];
     let then = |more: Vec<Operation>| counts(check_all(two.iter().cloned().chain(more).collect()));
@@ -205,11 +212,12 @@ fn what_a_delete_had_seen_is_revived_and_what_stood_beside_is_not_stale() {
 
 #[test]
 fn a_replaced_value_that_is_there_beside_the_one_that_replaced_it_is_revived() {
-    let put =
-        |id: u32, covers: Covers, start| at(Did::Replace { id: Value(id), is_delete: false, covers }, start, start + 1);
+    let put = |id: u32, covers: Covers, start| {
+        at(OpKind::Replace { id: Value(id), is_delete: false, covers }, start, start + 1)
+    };
     let these = |values: &[Value]| Covers::These(values.into());
     let read = |values: &[u32], start| {
-        at(Did::Read(Seen::Many(values.iter().map(|value| Value(*value)).collect())), start, start + 1)
+        at(OpKind::Read(Seen::Many(values.iter().map(|value| Value(*value)).collect())), start, start + 1)
     };
     let revived = |operations: &[Operation]| check_all(operations.to_vec()).revived;
     let first = put(1, these(&[]), 0);
@@ -230,7 +238,7 @@ fn a_replaced_value_that_is_there_beside_the_one_that_replaced_it_is_revived() {
 /// Whether `read` returned a value that had been replaced, by the definition.
 fn is_back(key: &Key, read: &Operation, values: &[Value]) -> bool {
     values.iter().any(|value| {
-        let write = key.operations.iter().find(|other| matches!(&other.did, Did::Replace { id, .. } if id == value));
+        let write = key.operations.iter().find(|other| matches!(&other.did, OpKind::Replace { id, .. } if id == value));
         write.is_some_and(|write| is_replaced(key, (*value, write), read) || is_gone(key, (*value, write), read))
     })
 }
@@ -238,8 +246,8 @@ fn is_back(key: &Key, read: &Operation, values: &[Value]) -> bool {
 /// Whether an acknowledged write before `read` had replaced `value`, or had seen who replaced it.
 fn is_replaced(key: &Key, (value, write): (Value, &Operation), read: &Operation) -> bool {
     key.operations.iter().filter(|other| other.precedes(read)).any(|other| match &other.did {
-        Did::Replace { covers: Covers::Everything, .. } => write.precedes(other),
-        Did::Replace { id, .. } => *id != value && closure(key, [*id].into_iter(), true).contains(&value),
+        OpKind::Replace { covers: Covers::Everything, .. } => write.precedes(other),
+        OpKind::Replace { id, .. } => *id != value && closure(key, [*id].into_iter(), true).contains(&value),
         _ => false,
     })
 }
@@ -248,14 +256,14 @@ fn is_replaced(key: &Key, (value, write): (Value, &Operation), read: &Operation)
 /// were acknowledged before `read`.
 fn is_gone(key: &Key, (value, write): (Value, &Operation), read: &Operation) -> bool {
     let is_without = |other: &&Operation| match &other.did {
-        Did::Read(Seen::Many(values)) => write.precedes(other) && !values.contains(&value),
+        OpKind::Read(Seen::Many(values)) => write.precedes(other) && !values.contains(&value),
         _ => false,
     };
     let Some(gone) = key.operations.iter().filter(is_without).min_by_key(|other| other.end) else { return false };
     let may_replace = |other: &&Operation| match &other.did {
         _ if other.start > gone.end => false,
-        Did::Replace { id, covers: Covers::Everything, .. } => *id != value && other.end >= write.start,
-        Did::Replace { covers: Covers::These(values), .. } => values.contains(&value),
+        OpKind::Replace { id, covers: Covers::Everything, .. } => *id != value && other.end >= write.start,
+        OpKind::Replace { covers: Covers::These(values), .. } => values.contains(&value),
         _ => false,
     };
     let mut others = key.operations.iter().filter(may_replace).peekable();
@@ -269,7 +277,7 @@ fn revived_is_what_a_write_had_replaced_by_the_definition() {
         let mut key = key(&mut Random(seed), Model::Siblings, 12, true);
         cover_what_began_before(&mut key);
         let reads = key.operations.iter().filter_map(|read| match &read.did {
-            Did::Read(Seen::Many(values)) => Some((read, values)),
+            OpKind::Read(Seen::Many(values)) => Some((read, values)),
             _ => None,
         });
         let expected = reads.filter(|(read, values)| is_back(&key, read, values)).count() as u64;
@@ -283,12 +291,12 @@ fn revived_is_what_a_write_had_replaced_by_the_definition() {
 #[test]
 fn an_empty_answer_stands_for_any_delete_that_had_begun() {
     let delete = |id: u32, start, end| {
-        at(Did::Replace { id: Value(id), is_delete: true, covers: Covers::Everything }, start, end)
+        at(OpKind::Replace { id: Value(id), is_delete: true, covers: Covers::Everything }, start, end)
     };
     let put = |id: u32, start, end| {
-        at(Did::Replace { id: Value(id), is_delete: false, covers: Covers::Everything }, start, end)
+        at(OpKind::Replace { id: Value(id), is_delete: false, covers: Covers::Everything }, start, end)
     };
-    let nothing = |start| at(Did::Read(Seen::Many(Box::default())), start, start + 1);
+    let nothing = |start| at(OpKind::Read(Seen::Many(Box::default())), start, start + 1);
     assert_eq!(check_all(vec![put(1, 0, 1), nothing(5)]).real_time.stale, 1);
     assert_eq!(check_all(vec![put(1, 0, 1), delete(2, 2, 3), nothing(5)]).real_time.stale, 0);
     assert_eq!(check_all(vec![delete(2, 2, 3), put(1, 4, 5), nothing(6)]).real_time.stale, 1);
@@ -303,11 +311,11 @@ fn an_empty_answer_stands_for_any_delete_that_had_begun() {
 #[test]
 fn a_delete_excuses_nobody_for_what_began_after_it_was_over() {
     let put = |id: u32, start, end| {
-        at(Did::Replace { id: Value(id), is_delete: false, covers: Covers::These(Box::default()) }, start, end)
+        at(OpKind::Replace { id: Value(id), is_delete: false, covers: Covers::These(Box::default()) }, start, end)
     };
     let delete =
-        |start, end| at(Did::Replace { id: Value(9), is_delete: true, covers: Covers::Everything }, start, end);
-    let read = at(Did::Read(Seen::Many([Value(1)].into())), 100, 110);
+        |start, end| at(OpKind::Replace { id: Value(9), is_delete: true, covers: Covers::Everything }, start, end);
+    let read = at(OpKind::Read(Seen::Many([Value(1)].into())), 100, 110);
     let judged = |delete: Operation, repeated: &[(Value, u32)]| {
         let operations = vec![put(1, 20, 30), put(2, 40, 50), put(3, 60, 70), delete, read.clone()];
         let Staleness { real_time, .. } = check(&Key { operations, repeated: repeated.to_vec(), ..Key::default() });
@@ -322,9 +330,10 @@ fn a_delete_excuses_nobody_for_what_began_after_it_was_over() {
 
 #[test]
 fn whoever_brings_what_may_be_applied_again_is_not_stale() {
-    let put =
-        |id: u32, covers: Covers, start, end| at(Did::Replace { id: Value(id), is_delete: false, covers }, start, end);
-    let read = |start| at(Did::Read(Seen::Many([Value(1)].into())), start, start + 10);
+    let put = |id: u32, covers: Covers, start, end| {
+        at(OpKind::Replace { id: Value(id), is_delete: false, covers }, start, end)
+    };
+    let read = |start| at(OpKind::Read(Seen::Many([Value(1)].into())), start, start + 10);
     let operations = vec![put(1, Covers::Everything, 1, 100), put(2, Covers::Everything, 200, 300), read(400)];
     let judged = |repeated: Vec<(Value, u32)>| {
         let found = check(&Key { operations: operations.clone(), repeated, ..Key::default() });
@@ -342,9 +351,9 @@ fn whoever_brings_what_may_be_applied_again_is_not_stale() {
 #[test]
 fn a_write_with_an_unknown_context_revives_nothing() {
     let put = |id: u32, start| {
-        at(Did::Replace { id: Value(id), is_delete: false, covers: Covers::Everything }, start, start + 1)
+        at(OpKind::Replace { id: Value(id), is_delete: false, covers: Covers::Everything }, start, start + 1)
     };
-    let read = at(Did::Read(Seen::Many([Value(1), Value(2)].into())), 20, 21);
+    let read = at(OpKind::Read(Seen::Many([Value(1), Value(2)].into())), 20, 21);
     let key = Key { operations: vec![put(1, 0), put(2, 10), read], ..Key::default() };
     let staleness = |key: &Key| check(key).revived;
     assert_eq!(staleness(&key), 1);

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 //! Compares the estimate with the judgement of the whole history, event by event.
 
-use driftkv_judge::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use driftkv_judge::judges::account::{CheckedHistory, Covers, Key, NEVER, OpKind, Operation, Seen, Value};
 use driftkv_judge::judges::promise::Always;
 use driftkv_judge::judges::staleness;
 
@@ -42,12 +42,12 @@ fn history(
         let end = start + (random.below(longest) * 1_000 + 500) as i64;
         let did = if number < writes {
             let (id, is_delete) = (Value(number as u32 + 1), random.below(100) < deletes);
-            Did::Replace { id, is_delete, covers: Covers::Everything }
+            OpKind::Replace { id, is_delete, covers: Covers::Everything }
         } else {
             let begun = operations.iter().filter(|write| write.start < end);
             let values: Vec<Value> = begun
                 .filter_map(|write| match write.did {
-                    Did::Replace { id, is_delete: false, .. } => Some(id),
+                    OpKind::Replace { id, is_delete: false, .. } => Some(id),
                     _ => None,
                 })
                 .collect();
@@ -55,7 +55,7 @@ fn history(
                 (0..random.below(3).min(values.len())).map(|_| values[random.below(values.len())]).collect();
             brought.sort_unstable();
             brought.dedup();
-            Did::Read(Seen::Many(brought.into()))
+            OpKind::Read(Seen::Many(brought.into()))
         };
         operations.push(Operation { process: 0, source: number as u64, start, end, did });
     }
@@ -80,13 +80,13 @@ fn estimated(operations: &[Operation]) -> (u64, u64) {
     for Event { at, is_end, operation: number } in events {
         let (operation, now) = (&operations[number], at as u64);
         match (&operation.did, is_end) {
-            (Did::Replace { id: value, is_delete, .. }, false) => freshness.writing(5, id(value.0), *is_delete, now),
-            (Did::Replace { id: value, .. }, true) => {
+            (OpKind::Replace { id: value, is_delete, .. }, false) => freshness.writing(5, id(value.0), *is_delete, now),
+            (OpKind::Replace { id: value, .. }, true) => {
                 let status = if operation.process == 1 { Status::Info } else { Status::Ok };
                 freshness.wrote(5, id(value.0), Some(operation.start as u64), now, status);
             }
-            (Did::Read(_), false) => before[number] = freshness.reading(5),
-            (Did::Read(Seen::Many(values)), true) => {
+            (OpKind::Read(_), false) => before[number] = freshness.reading(5),
+            (OpKind::Read(Seen::Many(values)), true) => {
                 let values: Vec<ValueId> = values.iter().map(|value| id(value.0)).collect();
                 let is_stale = freshness.is_stale(5, before[number], &values, now);
                 reads += u64::from(is_stale.is_some());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::super::random::{Random, histories};
 use super::{causal_past, closure, cover_what_began_before, put, read, violation_counts, writes, written};
-use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Key, NEVER, OpKind, Operation, Seen, Value};
 use crate::judges::promise::Always;
 use crate::judges::sessions;
 
@@ -29,18 +29,18 @@ fn operation(random: &mut Random, number: u32) -> Operation {
     let start = random.below(40) as i64;
     let some: Box<[Value]> = (1..=number).filter(|_| random.chance(40)).map(Value).collect();
     if random.chance(50) {
-        let did = Did::Read(Seen::Many(some));
+        let did = OpKind::Read(Seen::Many(some));
         return Operation { process: random.below(3) as u32, source: 0, start, end: start + 4, did };
     }
     let end = if random.chance(5) { NEVER } else { start + 4 };
     let covers = if random.chance(5) { Covers::Everything } else { Covers::These(some) };
-    let did = Did::Replace { id: Value(number + 1), is_delete: random.chance(5), covers };
+    let did = OpKind::Replace { id: Value(number + 1), is_delete: random.chance(5), covers };
     Operation { process: random.below(3) as u32, source: 0, start, end, did }
 }
 
 fn reads(key: &Key) -> impl Iterator<Item = (&Operation, &[Value])> {
     key.operations.iter().filter_map(|read| match &read.did {
-        Did::Read(Seen::Many(values)) => Some((read, &values[..])),
+        OpKind::Read(Seen::Many(values)) => Some((read, &values[..])),
         _ => None,
     })
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::violation_counts;
-use crate::judges::account::{CheckedHistory, Covers, Did, Key, NEVER, Operation, Seen, Value};
+use crate::judges::account::{CheckedHistory, Covers, Key, NEVER, OpKind, Operation, Seen, Value};
 use crate::judges::promise::Always;
 use crate::judges::sessions;
 use crate::judges::tests::random::{Random, histories};
@@ -57,7 +57,7 @@ fn run(random: &mut Random) -> Vec<Key> {
             0..50 if end == NEVER => continue,
             0..50 => {
                 known[process][key].clone_from(live);
-                Did::Read(Seen::Many(live.iter().map(|value| Value(*value)).collect()))
+                OpKind::Read(Seen::Many(live.iter().map(|value| Value(*value)).collect()))
             }
             50..75 => {
                 // An operation without an answer may take effect long after it was sent. It does
@@ -68,7 +68,7 @@ fn run(random: &mut Random) -> Vec<Key> {
                     live.insert(id);
                 }
                 let covers = Covers::These(seen.into_iter().map(Value).collect());
-                Did::Replace { id: Value(id), is_delete: false, covers }
+                OpKind::Replace { id: Value(id), is_delete: false, covers }
             }
             _ => {
                 let is_delete = draw >= 95;
@@ -76,7 +76,7 @@ fn run(random: &mut Random) -> Vec<Key> {
                     live.clear();
                     live.extend((!is_delete).then_some(id));
                 }
-                Did::Replace { id: Value(id), is_delete, covers: Covers::Everything }
+                OpKind::Replace { id: Value(id), is_delete, covers: Covers::Everything }
             }
         };
         keys[key].operations.push(Operation { process: process as u32, source: u64::from(id), start, end, did });
