@@ -8,7 +8,7 @@ use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::plane::Plane;
-use crate::site::{IMAGES, Site};
+use crate::site::{IMAGES, TestCluster};
 use crate::storage::{await_refusal, degraded, follow, of, run_until, settle, until};
 use crate::{driver, members};
 
@@ -23,7 +23,7 @@ pub async fn all(plane: &Plane) -> String {
 }
 
 /// Makes passes until Degraded has this reason and says `part`. Returns the message, which must be harmless.
-async fn reports(site: &Site, reason: &str, part: &str) -> String {
+async fn reports(site: &TestCluster, reason: &str, part: &str) -> String {
     let is_it = |status: &KVClusterStatus| degraded(status, reason).is_some_and(|words| words.contains(part));
     let status = until(site, &site.operator(None), part, is_it).await;
     let words = degraded(&status, reason).unwrap();
@@ -32,7 +32,7 @@ async fn reports(site: &Site, reason: &str, part: &str) -> String {
 }
 
 /// Allows the claims 40Gi, of which they use 30Gi, and then asks for 50Gi in each.
-async fn exceed_a_quota(site: &Site) {
+async fn exceed_a_quota(site: &TestCluster) {
     let hard = json!({"requests.storage": "40Gi"});
     let quota = serde_json::from_value(json!({"metadata": {"name": "disks"}, "spec": {"hard": hard}})).unwrap();
     of::<ResourceQuota>(site).create(&PostParams::default(), &quota).await.expect("a quota");
@@ -45,7 +45,7 @@ async fn exceed_a_quota(site: &Site) {
 }
 
 /// Writes the status of the quota, as a controller would that does not run here.
-async fn count(site: &Site, status: Value) {
+async fn count(site: &TestCluster, status: Value) {
     let patch = Patch::Merge(json!({"status": status}));
     of::<ResourceQuota>(site).patch_status("disks", &PatchParams::default(), &patch).await.expect("a quota");
 }
@@ -62,7 +62,7 @@ async fn quota(client: &Client) {
 
 /// The API server names only the class, because it asks the quota later.
 async fn quota_behind_a_class(client: &Client) {
-    let mut site = Site::new(client, "quota-and-class").await;
+    let mut site = TestCluster::new(client, "quota-and-class").await;
     site.create_with(IMAGES[0], json!({"storage": {"className": "rigid"}})).await;
     settle(&site).await;
     exceed_a_quota(&site).await;

@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::driver::{self, snapshots};
 use crate::plane::Plane;
 use crate::share::Share;
-use crate::site::{IMAGES, Journey, Site};
+use crate::site::{IMAGES, Journey, TestCluster};
 use crate::storage::{of, run_until, settle, uids};
 use crate::wire::{Call, Fault};
 
@@ -26,8 +26,8 @@ pub async fn all(plane: &Plane) -> String {
 }
 
 /// A cluster that serves, with a storage driver.
-pub async fn site(client: &Client, namespace: &str) -> Site {
-    let mut site = Site::new(client, namespace).await;
+pub async fn site(client: &Client, namespace: &str) -> TestCluster {
+    let mut site = TestCluster::new(client, namespace).await;
     site.create(IMAGES[0]).await;
     settle(&site).await;
     site.has_driver = true;
@@ -35,7 +35,7 @@ pub async fn site(client: &Client, namespace: &str) -> Site {
 }
 
 /// Runs the plugin. Returns its exit code and all that it printed.
-pub fn plugin(plane: &Plane, site: &Site, words: &str) -> (i32, String) {
+pub fn plugin(plane: &Plane, site: &TestCluster, words: &str) -> (i32, String) {
     let mut command = std::process::Command::new(program("kubectl-driftkv"));
     command.arg("--kubeconfig").arg(plane.kubeconfig()).args(["-n", &site.namespace]).args(words.split(' '));
     let output = command.output().expect("the plugin");
@@ -43,7 +43,7 @@ pub fn plugin(plane: &Plane, site: &Site, words: &str) -> (i32, String) {
 }
 
 /// Creates a KVBackup. A scheduled one gets the status that the operator gives its own.
-pub async fn ask(site: &Site, name: &str, cluster: &str, is_scheduled: bool) {
+pub async fn ask(site: &TestCluster, name: &str, cluster: &str, is_scheduled: bool) {
     let mut backup = KVBackup::new(name, KVBackupSpec { cluster: cluster.to_owned() });
     backup.labels_mut().insert(LABEL_SCHEDULED.to_owned(), is_scheduled.to_string());
     of::<KVBackup>(site).create(&PostParams::default(), &backup).await.expect("a KVBackup");
@@ -55,23 +55,23 @@ pub async fn ask(site: &Site, name: &str, cluster: &str, is_scheduled: bool) {
     }
 }
 
-pub async fn status(site: &Site, name: &str) -> KVBackupStatus {
+pub async fn status(site: &TestCluster, name: &str) -> KVBackupStatus {
     of::<KVBackup>(site).get(name).await.expect("the KVBackup").status.expect("a status, at least the default")
 }
 
-pub async fn look_alone(site: &Site, name: &str) -> KVBackupStatus {
+pub async fn look_alone(site: &TestCluster, name: &str) -> KVBackupStatus {
     let backup = of::<KVBackup>(site).get(name).await.expect("the KVBackup");
     alone::look(Arc::new(backup), site.operator(None).context).await.expect("a look");
     status(site, name).await
 }
 
-pub async fn names(site: &Site) -> (Vec<String>, Vec<String>) {
+pub async fn names(site: &TestCluster) -> (Vec<String>, Vec<String>) {
     let backups = of::<KVBackup>(site).list(&ListParams::default()).await.expect("the KVBackups");
     let copies = snapshots(site).list(&ListParams::default()).await.expect("the snapshots");
     (backups.iter().map(ResourceExt::name_any).collect(), copies.iter().map(ResourceExt::name_any).collect())
 }
 
-pub async fn said(site: &Site, kind: &str) -> String {
+pub async fn said(site: &TestCluster, kind: &str) -> String {
     let conditions = site.get().await.unwrap().status.unwrap().conditions;
     let found = conditions.iter().find(|condition| condition.type_ == kind).expect("the condition");
     format!("{}/{}: {}", found.status, found.reason, found.message)
@@ -120,7 +120,7 @@ async fn deleted(client: &Client) {
 
 async fn used_names(client: &Client) {
     let mut site = site(client, "used-names").await;
-    let annotate = async |site: &Site, name: &str| {
+    let annotate = async |site: &TestCluster, name: &str| {
         site.change(json!({"metadata": {"annotations": {"driftkv.io/backup": name}}})).await;
         settle(site).await;
         said(site, "BackedUp").await

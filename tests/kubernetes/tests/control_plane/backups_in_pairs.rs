@@ -13,7 +13,7 @@ use crate::backups::{ask, look_alone, names, plugin, said, seldom, site, status}
 use crate::classes::{self, CLASSES};
 use crate::driver::{self, snapshots};
 use crate::plane::Plane;
-use crate::site::{IMAGES, Site};
+use crate::site::{IMAGES, TestCluster};
 use crate::storage::{degraded, follow, of, run_until, settle, until};
 use crate::wire::Fault;
 
@@ -31,15 +31,15 @@ pub async fn all(plane: &Plane) -> String {
     "backups left nothing in the way, stayed while in use, and were found again".to_owned()
 }
 
-async fn pass(site: &Site) -> KVClusterStatus {
+async fn pass(site: &TestCluster) -> KVClusterStatus {
     until(site, &site.operator(None), "a pass", |_| true).await
 }
 
-async fn delete(site: &Site, backup: &str) {
+async fn delete(site: &TestCluster, backup: &str) {
     of::<KVBackup>(site).delete(backup, &DeleteParams::default()).await.expect("no KVBackup");
 }
 
-async fn patch_backup(site: &Site, backup: &str, patch: Value) {
+async fn patch_backup(site: &TestCluster, backup: &str, patch: Value) {
     let (api, params) = (of::<KVBackup>(site), PatchParams::default());
     api.patch(backup, &params, &Patch::Merge(&patch)).await.expect("a change");
     api.patch_status(backup, &params, &Patch::Merge(&patch)).await.expect("a status");
@@ -98,7 +98,7 @@ async fn retention(client: &Client) {
     // This is the status that release 0.3.0 has written.
     let ready = status(&site, &first).await.conditions.remove(0);
     patch_backup(&site, &first, json!({"status": {"conditions": [ready]}})).await;
-    let mut drill = Site::new(client, "retention-drill").await;
+    let mut drill = TestCluster::new(client, "retention-drill").await;
     drill.create_with(IMAGES[0], json!({"restoreFrom": first})).await;
     ask(&site, "newer", "demo", true).await;
     settle(&site).await;
@@ -134,7 +134,7 @@ async fn applied_again(plane: &Plane, client: &Client) {
     assert!(look_alone(&site, "a").await.conditions.iter().any(|it| it.type_ == "Stalled" && it.status == "True"));
 }
 
-async fn metric(site: &Site, name: &str) -> i64 {
+async fn metric(site: &TestCluster, name: &str) -> i64 {
     let operator = site.operator(None);
     until(site, &operator, "a pass", |_| true).await;
     let page = operator.context.metrics.page().unwrap();
@@ -160,7 +160,7 @@ async fn never_good(client: &Client) {
 async fn name_again(client: &Client) {
     let mut site = site(client, "name-again").await;
     let (how, all, mut values) = (DeleteParams::default(), ListParams::default(), Vec::new());
-    let restore = async |site: &mut Site| {
+    let restore = async |site: &mut TestCluster| {
         site.create_with(IMAGES[0], json!({"restoreFrom": "monday"})).await;
         run_until(site, "all nodes serve", |status| status.ready_replicas == 3).await;
         settle(site).await;

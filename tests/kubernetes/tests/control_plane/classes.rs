@@ -10,7 +10,7 @@ use kube::{Client, ResourceExt};
 use serde_json::json;
 
 use crate::plane::Plane;
-use crate::site::{IMAGES, Site};
+use crate::site::{IMAGES, TestCluster};
 use crate::storage::{degraded, follow, of, run_until, settle};
 use crate::wire::Fault;
 
@@ -65,8 +65,8 @@ pub async fn install(client: &Client) {
 }
 
 /// A cluster that serves on the first class.
-pub async fn site(client: &Client, namespace: &str, copies: u32) -> Site {
-    let mut site = Site::new(client, namespace).await;
+pub async fn site(client: &Client, namespace: &str, copies: u32) -> TestCluster {
+    let mut site = TestCluster::new(client, namespace).await;
     site.create_with(IMAGES[0], json!({"replicationFactor": copies, "storage": {"className": CLASSES[0]}})).await;
     settle(&site).await;
     site
@@ -83,7 +83,7 @@ async fn refuses(plane: &Plane, namespace: &str, copies: u32, class: &str, why: 
     assert_eq!((classes(&site).await, site.nodes.deletions()), (vec![CLASSES[0].to_owned(); 3], vec![]));
 }
 
-async fn classes(site: &Site) -> Vec<String> {
+async fn classes(site: &TestCluster) -> Vec<String> {
     let claims = of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims");
     claims.into_iter().filter_map(|claim| claim.spec?.storage_class_name).collect()
 }

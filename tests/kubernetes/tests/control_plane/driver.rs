@@ -6,7 +6,7 @@ use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams, P
 use serde_json::json;
 
 use crate::plane::Plane;
-use crate::site::Site;
+use crate::site::TestCluster;
 use crate::storage::of;
 
 /// The StorageClass whose volumes can grow.
@@ -26,13 +26,13 @@ pub fn install(plane: &Plane) {
 }
 
 /// The snapshots of a site.
-pub fn snapshots(site: &Site) -> Api<DynamicObject> {
+pub fn snapshots(site: &TestCluster) -> Api<DynamicObject> {
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("snapshot.storage.k8s.io", "v1", "VolumeSnapshot"));
     Api::namespaced_with(site.client.clone(), &site.namespace, &resource)
 }
 
 /// Does what claims and snapshots ask for. Returns whether there was anything.
-pub async fn step(site: &Site) -> bool {
+pub async fn step(site: &TestCluster) -> bool {
     let (claims, params, mut moved) = (of::<PersistentVolumeClaim>(site), PatchParams::default(), false);
     for claim in claims.list(&ListParams::default()).await.expect("the claims") {
         let (name, claim) = (claim.name_any(), json!(claim));

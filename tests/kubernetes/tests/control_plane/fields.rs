@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::driver;
 use crate::members::{lose_volume, site};
 use crate::plane::Plane;
-use crate::site::{IMAGES, Site};
+use crate::site::{IMAGES, TestCluster};
 use crate::storage::{await_refusal, degraded, follow, of, run_until, settle, uids, until};
 
 /// Tries all of it. Panics if something is wrong.
@@ -35,7 +35,7 @@ pub async fn all(plane: &Plane) -> String {
     "refused and dropped fields were named, and stopped neither repairs nor scaling".to_owned()
 }
 
-async fn set(site: &Site) -> StatefulSet {
+async fn set(site: &TestCluster) -> StatefulSet {
     of::<StatefulSet>(site).get("demo").await.expect("the StatefulSet")
 }
 
@@ -105,7 +105,7 @@ async fn a_policy_refuses_the_successor(plane: &Plane, client: &Client) {
 }
 
 async fn corrects_a_claim(client: &Client, namespace: &str, claim: Value) {
-    let mut site = Site::new(client, namespace).await;
+    let mut site = TestCluster::new(client, namespace).await;
     site.create_with(IMAGES[0], json!({"templates": {"claim": {"spec": claim}}})).await;
     let is_refused = |status: &_| degraded(status, "ApplyRejected").or(degraded(status, "InvalidSpec")).is_some();
     until(&site, &site.operator(None), "the template is refused", is_refused).await;

@@ -7,12 +7,12 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::plane::Plane;
-use crate::site::{IMAGES, Site};
+use crate::site::{IMAGES, TestCluster};
 use crate::storage::settle;
 
 /// Tries it. Panics if something is wrong.
 pub async fn all(plane: &Plane) -> String {
-    let site = Site::new(&plane.client().await, "helm").await;
+    let site = TestCluster::new(&plane.client().await, "helm").await;
     site.nodes.expect(IMAGES[0]);
     let chart = TempDir::new().expect("a directory");
     let cluster = json!({"apiVersion": "driftkv.io/v1alpha1", "kind": "KVCluster", "metadata": {"name": "demo"},

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::driver;
 use crate::plane::Plane;
 use crate::share::Share;
-use crate::site::{IMAGES, Journey, Site};
+use crate::site::{IMAGES, Journey, TestCluster};
 use crate::storage::{of, settle, uids, until};
 use crate::wire::{Call, Fault};
 
@@ -46,8 +46,8 @@ pub async fn all(plane: &Plane) -> String {
 }
 
 /// A cluster that is Ready, and whose volumes can grow.
-pub async fn site(client: &Client, namespace: &str) -> Site {
-    let mut site = Site::new(client, namespace).await;
+pub async fn site(client: &Client, namespace: &str) -> TestCluster {
+    let mut site = TestCluster::new(client, namespace).await;
     site.create_with(IMAGES[0], json!({"storage": {"className": driver::CLASS}})).await;
     settle(&site).await;
     site
@@ -78,7 +78,7 @@ async fn fail_each_call(client: Client, round: &'static [Change]) -> BTreeMap<Ch
 }
 
 /// Returns the call at which the fault happened. `serial` is greater in each attempt.
-async fn attempt(site: &Site, change: Change, serial: u32, armed: (usize, Fault)) -> Option<Call> {
+async fn attempt(site: &TestCluster, change: Change, serial: u32, armed: (usize, Fault)) -> Option<Call> {
     let first = uids(site).await.remove(0);
     match change {
         Change::Grow => site.change(json!({"spec": {"replicas": 4}})).await,
@@ -109,7 +109,7 @@ async fn attempt(site: &Site, change: Change, serial: u32, armed: (usize, Fault)
 }
 
 /// Gives demo-1 another claim and another pod.
-pub async fn lose_volume(site: &Site) {
+pub async fn lose_volume(site: &TestCluster) {
     let (claims, name) = (of::<PersistentVolumeClaim>(site), "data-demo-1");
     let old = claims.get(name).await.expect("a claim");
     claims.delete(name, &DeleteParams::default()).await.expect("a deletion");

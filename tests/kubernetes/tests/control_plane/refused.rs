@@ -7,13 +7,13 @@ use kube::api::{Api, DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 use crate::plane::Plane;
-use crate::site::{IMAGES, Site};
+use crate::site::{IMAGES, TestCluster};
 use crate::storage::{degraded, settle, until};
 
 /// Tries both. Panics if something is wrong.
 pub async fn all(plane: &Plane) -> String {
     let client = plane.client().await;
-    let mut site = Site::new(&client, "refused").await;
+    let mut site = TestCluster::new(&client, "refused").await;
     let quotas: Api<ResourceQuota> = Api::namespaced(client, &site.namespace);
     let quota = json!({"metadata": {"name": "memory"}, "spec": {"hard": {"limits.memory": "9Gi"}}});
     let quota = serde_json::from_value(quota).expect("a quota");
@@ -40,7 +40,7 @@ pub async fn all(plane: &Plane) -> String {
 }
 
 /// Changes the label by which demo-1 belongs to the cluster.
-async fn label(site: &Site, value: Value) {
+async fn label(site: &TestCluster, value: Value) {
     let pods: Api<Pod> = Api::namespaced(site.client.clone(), &site.namespace);
     let patch = Patch::Merge(json!({"metadata": {"labels": {"driftkv.io/cluster": value}}}));
     pods.patch("demo-1", &PatchParams::default(), &patch).await.expect("another label");

@@ -13,7 +13,7 @@ use crate::backups::{self, ask, next_fault, plugin};
 use crate::driver::{self, snapshots};
 use crate::plane::Plane;
 use crate::share::Share;
-use crate::site::{IMAGES, Journey, Site};
+use crate::site::{IMAGES, Journey, TestCluster};
 use crate::storage::{degraded, of, settle, until};
 use crate::wire::Fault;
 
@@ -30,8 +30,13 @@ async fn monday(plane: &Plane, client: &Client, namespace: &str) -> Vec<DynamicO
 }
 
 /// A namespace into which `copies` were imported, with those of their annotations that `is_kept` chooses.
-async fn imported(client: &Client, namespace: &str, copies: &[DynamicObject], is_kept: fn(&str) -> bool) -> Site {
-    let site = Site::new(client, namespace).await;
+async fn imported(
+    client: &Client,
+    namespace: &str,
+    copies: &[DynamicObject],
+    is_kept: fn(&str) -> bool,
+) -> TestCluster {
+    let site = TestCluster::new(client, namespace).await;
     site.nodes.expect(IMAGES[0]);
     for copy in copies {
         let ObjectMeta { name, labels, annotations, .. } = copy.metadata.clone();
@@ -47,13 +52,13 @@ async fn imported(client: &Client, namespace: &str, copies: &[DynamicObject], is
 }
 
 /// The snapshot that each claim was made from, or `-`.
-async fn sources(site: &Site) -> String {
+async fn sources(site: &TestCluster) -> String {
     let claims = of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims");
     let source = |claim: PersistentVolumeClaim| claim.spec.unwrap().data_source.map_or("-".to_owned(), |it| it.name);
     claims.into_iter().map(source).collect::<Vec<_>>().join(" ")
 }
 
-async fn refused(site: &Site, words: &str) {
+async fn refused(site: &TestCluster, words: &str) {
     let is_it = |status: &KVClusterStatus| degraded(status, "RestoreRefused").is_some_and(|said| said.contains(words));
     until(site, &site.operator(None), words, is_it).await;
 }
@@ -101,7 +106,7 @@ async fn unfit(client: &Client, copies: &[DynamicObject]) {
 
 /// The backup of a secured cluster is not opened by a manifest that forgets to say so.
 async fn closed(client: &Client) {
-    let mut original = Site::new(client, "closed-original").await;
+    let mut original = TestCluster::new(client, "closed-original").await;
     original.nodes.guard();
     original.create_with(IMAGES[0], json!({"security": {}})).await;
     settle(&original).await;

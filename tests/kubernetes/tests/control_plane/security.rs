@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use crate::nodes::security::reaches;
 use crate::plane::Plane;
-use crate::site::{IMAGES, Journey, Site};
+use crate::site::{IMAGES, Journey, TestCluster};
 use crate::storage::settle;
 use crate::wire::{Fault, Tried};
 use rules::{Rules, secrets};
@@ -45,7 +45,7 @@ fn secured(status: &KVClusterStatus) -> (String, &str) {
 }
 
 async fn life(client: &Client, number: usize, fault: Fault, is_all: bool) -> String {
-    let mut site = Site::new(client, &format!("closing-{number}")).await;
+    let mut site = TestCluster::new(client, &format!("closing-{number}")).await;
     site.nodes.guard();
     site.create(IMAGES[0]).await;
     settle(&site).await;
@@ -96,7 +96,7 @@ fn names<T>(secrets: &BTreeMap<String, T>) -> String {
 }
 
 struct Trial<'a> {
-    site: &'a Site,
+    site: &'a TestCluster,
     fault: Fault,
     is_all: bool,
     rules: Rules,

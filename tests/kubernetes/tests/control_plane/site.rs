@@ -49,7 +49,7 @@ pub struct Journey {
     pub wrong: Vec<String>,
 }
 
-pub struct Site {
+pub struct TestCluster {
     pub namespace: String,
     pub client: Client,
     pub nodes: Arc<Nodes>,
@@ -61,16 +61,16 @@ pub struct Site {
     pub has_driver: bool,
 }
 
-impl Site {
+impl TestCluster {
     /// Makes an empty namespace.
-    pub async fn new(client: &Client, namespace: &str) -> Site {
+    pub async fn new(client: &Client, namespace: &str) -> TestCluster {
         let metadata = kube::api::ObjectMeta { name: Some(namespace.to_owned()), ..kube::api::ObjectMeta::default() };
         let object = Namespace { metadata, ..Namespace::default() };
         Api::all(client.clone()).create(&PostParams::default(), &object).await.expect("a namespace");
         let nodes = Arc::new(Nodes::new(namespace));
         let machines = Machines::new(client.clone(), namespace, Arc::clone(&nodes));
         let (namespace, client, answers) = (namespace.to_owned(), client.clone(), Answers::default());
-        Site { namespace, client, nodes, machines, answers, first_uid: None, has_driver: false }
+        TestCluster { namespace, client, nodes, machines, answers, first_uid: None, has_driver: false }
     }
 
     pub fn api(&self) -> Api<KVCluster> {

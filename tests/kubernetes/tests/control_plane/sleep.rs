@@ -9,13 +9,13 @@ use serde_json::json;
 use driftkv_operator::crd::Phase;
 
 use crate::plane::Plane;
-use crate::site::{IMAGES, Site};
+use crate::site::{IMAGES, TestCluster};
 use crate::storage::{of, settle, uids};
 use crate::wire::Fault;
 
 /// Tries it. Panics if something is wrong.
 pub async fn all(plane: &Plane) -> String {
-    let mut site = Site::new(&plane.client().await, "sleep").await;
+    let mut site = TestCluster::new(&plane.client().await, "sleep").await;
     site.create_with(IMAGES[0], json!({"storage": {"deleteWhenScaled": true}})).await;
     settle(&site).await;
     site.nodes.allow_sleep();
@@ -35,7 +35,7 @@ pub async fn all(plane: &Plane) -> String {
 }
 
 /// The id of the cluster, the UIDs of its claims, and those that the status remembers.
-async fn identity(site: &Site) -> Vec<Option<String>> {
+async fn identity(site: &TestCluster) -> Vec<Option<String>> {
     let status = site.get().await.unwrap().status.unwrap();
     let claims = of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims");
     let claims = claims.iter().filter(|claim| claim.owner_references().is_empty()).map(ResourceExt::uid);

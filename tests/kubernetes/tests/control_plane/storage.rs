@@ -16,7 +16,7 @@ use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::plane::Plane;
-use crate::site::{Ended, IMAGES, Journey, Operator, Site};
+use crate::site::{Ended, IMAGES, Journey, Operator, TestCluster};
 
 const WITHIN: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(50);
@@ -34,7 +34,7 @@ pub async fn all(plane: &Plane) -> String {
 
 /// Makes passes until the status satisfies `is_it`. Returns that status.
 pub async fn until(
-    site: &Site,
+    site: &TestCluster,
     operator: &Operator,
     what: &str,
     is_it: impl Fn(&KVClusterStatus) -> bool,
@@ -56,7 +56,7 @@ pub async fn until(
 }
 
 /// Like [`until`], while the machines run the pods.
-pub async fn run_until(site: &Site, what: &str, is_it: impl Fn(&KVClusterStatus) -> bool) -> KVClusterStatus {
+pub async fn run_until(site: &TestCluster, what: &str, is_it: impl Fn(&KVClusterStatus) -> bool) -> KVClusterStatus {
     let (operator, since) = (site.operator(None), Instant::now());
     loop {
         let status = until(site, &operator, what, |_| true).await;
@@ -94,7 +94,7 @@ pub fn degraded<'a>(status: &'a KVClusterStatus, reason: &str) -> Option<&'a str
 }
 
 /// Runs a new operator until the cluster is Ready and nothing is left to do.
-pub async fn settle(site: &Site) {
+pub async fn settle(site: &TestCluster) {
     let mut journey = Journey::default();
     site.converge(site.operator(None), &mut journey).await;
     journey.wrong.extend(site.nodes.breaches());
@@ -102,7 +102,7 @@ pub async fn settle(site: &Site) {
 }
 
 /// The objects of one kind in the namespace of `site`.
-pub fn of<K>(site: &Site) -> Api<K>
+pub fn of<K>(site: &TestCluster) -> Api<K>
 where
     K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope>,
     K::DynamicType: Default,
@@ -111,13 +111,13 @@ where
 }
 
 /// How many volumes have the label of earlier versions, and how many there are.
-async fn labelled(site: &Site) -> (usize, usize) {
+async fn labelled(site: &TestCluster) -> (usize, usize) {
     let claims = of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims").items;
     (claims.iter().filter(|claim| claim.labels().contains_key(LABEL)).count(), claims.len())
 }
 
 async fn keeps_an_earlier_set(client: &Client) {
-    let mut site = Site::new(client, "earlier").await;
+    let mut site = TestCluster::new(client, "earlier").await;
     site.create(IMAGES[0]).await;
     let cluster = site.get().await.expect("the KVCluster");
     let names = Names::new(&cluster);
@@ -148,14 +148,14 @@ async fn keeps_an_earlier_set(client: &Client) {
 }
 
 /// The UIDs of the pods, in the order of their names.
-pub async fn uids(site: &Site) -> Vec<Option<String>> {
+pub async fn uids(site: &TestCluster) -> Vec<Option<String>> {
     let mut pods = of::<Pod>(site).list(&ListParams::default()).await.expect("the pods").items;
     pods.sort_by_key(ResourceExt::name_any);
     pods.iter().map(ResourceExt::uid).collect()
 }
 
 /// Marks all pods as a scheduler does that has found no volume for them for a while.
-async fn leave_unscheduled(site: &Site) {
+async fn leave_unscheduled(site: &TestCluster) {
     let condition = json!({
         "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "message": "pod has unbound immediate PersistentVolumeClaims.", "lastTransitionTime": "2026-01-01T00:00:00Z",
@@ -173,8 +173,8 @@ fn spec(class: &str, size: &str) -> Value {
     json!({"storage": {"className": class, "size": size}, "resources": resources})
 }
 
-async fn corrects_a_class(plane: &Plane, client: &Client) -> Site {
-    let mut site = Site::new(client, "class").await;
+async fn corrects_a_class(plane: &Plane, client: &Client) -> TestCluster {
+    let mut site = TestCluster::new(client, "class").await;
     site.create_with(IMAGES[0], spec("gp3", "1Gi")).await;
     let operator = site.operator(None);
     until(&site, &operator, "there is a status", |status| !status.conditions.is_empty()).await;
@@ -204,7 +204,7 @@ async fn corrects_a_class(plane: &Plane, client: &Client) -> Site {
 }
 
 /// The KVCluster is made again with larger volumes than there are.
-async fn tells_of_small_volumes(mut site: Site) {
+async fn tells_of_small_volumes(mut site: TestCluster) {
     site.delete().await;
     site.create_with(IMAGES[0], spec("standard", "5Gi")).await;
     let cluster = site.get().await.expect("the KVCluster");

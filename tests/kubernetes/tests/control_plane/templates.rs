@@ -7,14 +7,14 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 use crate::plane::Plane;
-use crate::site::{IMAGES, Site};
+use crate::site::{IMAGES, TestCluster};
 use crate::storage::{degraded, of, settle, until};
 
 /// Applies the example, spoils it, and takes templates away again. Panics if something is wrong.
 pub async fn all(plane: &Plane) -> String {
     let example: Value =
         serde_saphyr::from_str(include_str!("../../../../examples/kubernetes/customised.yaml")).unwrap();
-    let mut site = Site::new(&plane.client().await, "templates").await;
+    let mut site = TestCluster::new(&plane.client().await, "templates").await;
     site.create_with(IMAGES[0], example["spec"].clone()).await;
     settle(&site).await;
     assert_eq!(seen(&site).await, (2, json!("LoadBalancer"), true));
@@ -35,7 +35,7 @@ pub async fn all(plane: &Plane) -> String {
 }
 
 /// The containers of a pod, the type of the Service, and whether there is a NetworkPolicy.
-async fn seen(site: &Site) -> (usize, Value, bool) {
+async fn seen(site: &TestCluster) -> (usize, Value, bool) {
     let containers = of::<Pod>(site).get("demo-0").await.unwrap().spec.unwrap().containers.len();
     let service = json!(of::<Service>(site).get("demo").await.unwrap());
     (containers, service["spec"]["type"].clone(), of::<NetworkPolicy>(site).get_opt("demo").await.unwrap().is_some())

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use kube::Client;
 
 use crate::share::Share;
-use crate::site::{Ended, IMAGES, Journey, Site};
+use crate::site::{Ended, IMAGES, Journey, TestCluster};
 use crate::verdict;
 use crate::wire::{Call, Fault};
 
@@ -59,7 +59,7 @@ pub type Calls = BTreeMap<Operation, Vec<Call>>;
 
 /// A site, with the index of its current image.
 struct Desk {
-    site: Site,
+    site: TestCluster,
     image: usize,
     /// Whether a KVCluster was deleted here. The status of later ones knows less about how the
     /// cluster was formed.
@@ -117,7 +117,7 @@ pub async fn all(client: &Client, references: Arc<References>, calls: &Calls) ->
 
 /// Runs every operation without a fault. Returns the objects in the end, and the calls.
 pub async fn references(client: &Client) -> Result<(References, Calls), String> {
-    let mut desk = Desk { site: Site::new(client, "reference").await, image: 0, is_adopted: false };
+    let mut desk = Desk { site: TestCluster::new(client, "reference").await, image: 0, is_adopted: false };
     let (mut references, mut calls) = (References::new(), BTreeMap::new());
     for operation in [
         Operation::Create,
@@ -148,7 +148,7 @@ pub async fn references(client: &Client) -> Result<(References, Calls), String> 
 
 /// Checks that passes over a settled cluster read, but do not write. They read neither volumes nor
 /// events, which only explain what is wrong.
-async fn quiet(site: &Site) -> Result<(), String> {
+async fn quiet(site: &TestCluster) -> Result<(), String> {
     let operator = site.operator(None);
     let cluster = site.get().await.expect("the KVCluster");
     for pass in 1..=QUIET_PASSES {
@@ -214,7 +214,7 @@ async fn work(shared: Arc<Shared>, number: usize) {
         let fits = |desk: &Desk| trial.operation == Operation::Delete || !desk.is_adopted;
         if trial.operation == Operation::Create || !desk.as_ref().is_some_and(fits) {
             made += 1;
-            let site = Site::new(&shared.client, &format!("trial-{number}-{made}")).await;
+            let site = TestCluster::new(&shared.client, &format!("trial-{number}-{made}")).await;
             let mut fresh = Desk { site, image: 0, is_adopted: false };
             if trial.operation != Operation::Create {
                 fresh.perform(Operation::Create, None).await;

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::site::Site;
+use crate::site::TestCluster;
 
 /// Fields that differ in every cluster. Each new pod gets another machine, and `wrong` looks at the zones.
 const FIELDS: [&str; 22] = [
@@ -41,7 +41,7 @@ const FIELDS: [&str; 22] = [
 ];
 
 /// All objects in the namespace, one line of JSON each.
-pub async fn end_state(site: &Site) -> Vec<String> {
+pub async fn end_state(site: &TestCluster) -> Vec<String> {
     let mut lines = objects::<StatefulSet>(site).await;
     lines.extend(objects::<Service>(site).await);
     lines.extend(objects::<ConfigMap>(site).await);
@@ -55,7 +55,7 @@ pub async fn end_state(site: &Site) -> Vec<String> {
     lines
 }
 
-async fn objects<K>(site: &Site) -> Vec<String>
+async fn objects<K>(site: &TestCluster) -> Vec<String>
 where
     K: Resource<Scope = k8s_openapi::NamespaceResourceScope> + Clone + std::fmt::Debug + DeserializeOwned + Serialize,
     K::DynamicType: Default,
@@ -67,7 +67,7 @@ where
     objects.into_iter().map(|object| line(site, object)).collect()
 }
 
-fn line<K: Resource + Serialize>(site: &Site, object: K) -> String
+fn line<K: Resource + Serialize>(site: &TestCluster, object: K) -> String
 where
     K::DynamicType: Default,
 {
@@ -108,7 +108,7 @@ fn strip(value: &mut Value) {
 /// Names every difference from `expected`, and every rule that the operator broke.
 ///
 /// `replaced`: how many pods the operation replaces, each of them once.
-pub async fn wrong(site: &Site, expected: &[String], replaced: usize) -> Vec<String> {
+pub async fn wrong(site: &TestCluster, expected: &[String], replaced: usize) -> Vec<String> {
     let mut wrong = site.nodes.breaches();
     let found = end_state(site).await;
     if found.len() != expected.len() {
@@ -136,7 +136,7 @@ pub async fn wrong(site: &Site, expected: &[String], replaced: usize) -> Vec<Str
 }
 
 /// Names the nodes whose zone the status has wrong.
-async fn misplaced(site: &Site) -> Vec<String> {
+async fn misplaced(site: &TestCluster) -> Vec<String> {
     let status = site.get().await.and_then(|cluster| cluster.status).unwrap_or_default();
     let pods: Api<Pod> = Api::namespaced(site.client.clone(), &site.namespace);
     let mut wrong = Vec::new();

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use driftkv_operator::controller::run::run;
 use tokio::sync::watch;
 
-use crate::site::{IMAGES, Operator, Site};
+use crate::site::{IMAGES, Operator, TestCluster};
 use crate::trials::{Operation, References};
 use crate::verdict;
 use crate::wire::Fault;
@@ -28,7 +28,7 @@ const CALLS: std::ops::Range<usize> = 5..60;
 ///
 /// Errors: what went wrong, one line for each operation.
 pub async fn all(client: &kube::Client, references: &References) -> Result<String, String> {
-    let mut site = Site::new(client, "whole").await;
+    let mut site = TestCluster::new(client, "whole").await;
     let mut lines = Vec::new();
     site.create(IMAGES[0]).await;
     lines.push(converge(&site, references, Operation::Create, 0).await?);
@@ -40,7 +40,12 @@ pub async fn all(client: &kube::Client, references: &References) -> Result<Strin
     Ok(lines.join("\n"))
 }
 
-async fn converge(site: &Site, references: &References, operation: Operation, image: usize) -> Result<String, String> {
+async fn converge(
+    site: &TestCluster,
+    references: &References,
+    operation: Operation,
+    image: usize,
+) -> Result<String, String> {
     let expected = references.get(&(operation, image)).ok_or("no run without faults to compare with")?;
     let at = rand::random_range(CALLS);
     let fault = if rand::random() { Fault::CrashBefore } else { Fault::CrashAfter };
@@ -65,7 +70,7 @@ async fn converge(site: &Site, references: &References, operation: Operation, im
 
 /// Runs a controller until it crashes, or until all objects are as `expected`. Returns the number
 /// of its calls.
-async fn until(site: &Site, operator: &Operator, began: Instant, expected: Option<&Vec<String>>) -> usize {
+async fn until(site: &TestCluster, operator: &Operator, began: Instant, expected: Option<&Vec<String>>) -> usize {
     let (stop, stopped) = watch::channel(false);
     let (context, namespaces) = (Arc::clone(&operator.context), vec![site.namespace.clone()]);
     let controller = tokio::spawn(async move { run(context, &namespaces, stopped).await });

@@ -12,7 +12,7 @@ use crate::kube::{apply, eventually, kubectl};
 use crate::pod::command_pod;
 use crate::report::say;
 use crate::secrets;
-use crate::site::{PATIENCE, Site};
+use crate::site::{PATIENCE, TestCluster};
 
 /// The length of a load that its scenario never ends, because it has failed.
 const SECONDS_MAX: u64 = 1_800;
@@ -23,7 +23,7 @@ const RETRIES: &str = "--timeout 500ms --retry 2s";
 
 /// A load that is running.
 pub struct Load<'a> {
-    site: &'a Site,
+    site: &'a TestCluster,
     name: String,
 }
 
@@ -83,21 +83,21 @@ impl Outcome {
 
 impl<'a> Load<'a> {
     /// Starts a load that goes on until [`Load::finish`], and waits until it runs.
-    pub fn start(site: &'a Site, name: &str) -> Load<'a> {
+    pub fn start(site: &'a TestCluster, name: &str) -> Load<'a> {
         Load::start_with(site, name, "")
     }
 
     /// Like [`Load::start`], with additional flags.
-    pub fn start_with(site: &'a Site, name: &str, flags: &str) -> Load<'a> {
+    pub fn start_with(site: &'a TestCluster, name: &str, flags: &str) -> Load<'a> {
         Load::accompany(site, name, &format!("{RETRIES} {flags}"))
     }
 
     /// Like [`Load::start`], but each operation has only one attempt.
-    pub fn start_without_retries(site: &'a Site, name: &str) -> Load<'a> {
+    pub fn start_without_retries(site: &'a TestCluster, name: &str) -> Load<'a> {
         Load::accompany(site, name, "")
     }
 
-    fn accompany(site: &'a Site, name: &str, flags: &str) -> Load<'a> {
+    fn accompany(site: &'a TestCluster, name: &str, flags: &str) -> Load<'a> {
         let load = Load::begin(site, name, &format!("--rate {RATE_ACCOMPANYING} --duration {SECONDS_MAX}s {flags}"));
         eventually("the load runs", PATIENCE, || {
             let state = load.state(name);
@@ -115,7 +115,7 @@ impl<'a> Load<'a> {
     }
 
     /// Loads the cluster for `seconds`. Fails the scenario if an acknowledged write is lost.
-    pub fn run_for(site: &'a Site, name: &str, seconds: u64, flags: &str) -> Outcome {
+    pub fn run_for(site: &'a TestCluster, name: &str, seconds: u64, flags: &str) -> Outcome {
         Load::begin(site, name, &format!("--rate {RATE_TIMED} --duration {seconds}s {RETRIES} {flags}")).checked()
     }
 
@@ -131,17 +131,17 @@ impl<'a> Load<'a> {
     }
 
     /// Checks once more what the finished load `name` wrote.
-    pub fn check_again(site: &'a Site, name: &str) {
+    pub fn check_again(site: &'a TestCluster, name: &str) {
         Load::check_in(site, name, site);
     }
 
     /// Checks that the cluster `copy` has what the finished load `name` wrote at `site`.
-    pub fn check_in(site: &'a Site, name: &str, copy: &Site) {
+    pub fn check_in(site: &'a TestCluster, name: &str, copy: &TestCluster) {
         kubectl(&["delete", "pod", &format!("{name}-again"), "-n", &site.namespace, "--ignore-not-found"]);
         Load { site, name: name.to_owned() }.check("again", copy);
     }
 
-    fn begin(site: &'a Site, name: &str, flags: &str) -> Load<'a> {
+    fn begin(site: &'a TestCluster, name: &str, flags: &str) -> Load<'a> {
         let load = Load { site, name: name.to_owned() };
         let words = format!(
             "lab load --keys 3000 --own-keys --value-bytes 256 --mix get=4,put=5,rmw=1 \
@@ -160,7 +160,7 @@ impl<'a> Load<'a> {
 
     /// A pod that runs `driftkv` with these words against `target`, and has the volume of the load. If the
     /// cluster has users, it calls as `app`.
-    fn pod(&self, name: &str, words: &str, target: &Site) -> Value {
+    fn pod(&self, name: &str, words: &str, target: &TestCluster) -> Value {
         let mut pod = command_pod(name, words, &target.endpoints());
         pod["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "run", "mountPath": "/run"}]);
         pod["spec"]["volumes"] = json!([{"name": "run", "persistentVolumeClaim": {"claimName": self.name}}]);
@@ -189,7 +189,7 @@ impl<'a> Load<'a> {
     }
 
     /// Fails the scenario if an acknowledged write is lost.
-    fn check(&self, suffix: &str, target: &Site) {
+    fn check(&self, suffix: &str, target: &TestCluster) {
         let name = format!("{}-{suffix}", self.name);
         apply(&self.site.namespace, &self.pod(&name, "lab check /run/load -o json --timeout 20s", target).to_string());
         let (code, verdict) = (exit_code(self.site, &name), self.output(&name));
@@ -232,7 +232,7 @@ impl<'a> Load<'a> {
 }
 
 /// Waits until the container of `pod` has ended. Returns its exit code.
-fn exit_code(site: &Site, pod: &str) -> i64 {
+fn exit_code(site: &TestCluster, pod: &str) -> i64 {
     let look = || {
         let status = site.pod(pod)["status"].clone();
         status["containerStatuses"][0]["state"]["terminated"]["exitCode"].as_i64().ok_or_else(|| status.to_string())

@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::kube::{Said, apply, eventually, run_command};
-use crate::site::{PATIENCE, Site, image};
+use crate::site::{PATIENCE, TestCluster, image};
 
 /// A pod that runs `driftkv` with these words against `endpoints`.
 pub fn command_pod(name: &str, words: &str, endpoints: &[String]) -> Value {
@@ -29,28 +29,28 @@ pub fn command_pod(name: &str, words: &str, endpoints: &[String]) -> Value {
 
 /// A pod that has the admin token, and stays so that commands can be run in it.
 pub struct Terminal<'a> {
-    site: &'a Site,
+    site: &'a TestCluster,
     name: &'a str,
 }
 
 impl<'a> Terminal<'a> {
     /// A pod with the labels that the operator's NetworkPolicy lets through to the admin port.
-    pub fn of_laboratory(site: &'a Site) -> Terminal<'a> {
+    pub fn of_laboratory(site: &'a TestCluster) -> Terminal<'a> {
         let labels = json!({"app.kubernetes.io/name": "driftkv-lab", "driftkv.io/lab-cluster": site.cluster});
         Terminal::open(site, "laboratory", labels)
     }
 
     /// A pod without labels.
-    pub fn unlabelled(site: &'a Site) -> Terminal<'a> {
+    pub fn unlabelled(site: &'a TestCluster) -> Terminal<'a> {
         Terminal::open(site, "unlabelled", json!({}))
     }
 
     /// A pod that runs already, such as `deployment/shop`.
-    pub fn of_running(site: &'a Site, name: &'a str) -> Terminal<'a> {
+    pub fn of_running(site: &'a TestCluster, name: &'a str) -> Terminal<'a> {
         Terminal { site, name }
     }
 
-    fn open(site: &'a Site, name: &'a str, labels: Value) -> Terminal<'a> {
+    fn open(site: &'a TestCluster, name: &'a str, labels: Value) -> Terminal<'a> {
         let hosts: Vec<String> = site.endpoints().iter().map(|address| address.replace(":7400", "")).collect();
         let mut pod = command_pod(name, "status --watch=60s", &[]);
         pod["metadata"]["labels"] = labels;

@@ -11,7 +11,7 @@ use driftkv_proto::v1::{ApplyFaultsRequest, FaultStatus, GetFaultsRequest};
 use tonic::Status;
 
 use crate::kube::kubectl;
-use crate::site::Site;
+use crate::site::TestCluster;
 
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
@@ -26,7 +26,7 @@ pub struct Probe {
 
 impl Probe {
     /// Opens the admin port of the node `ordinal`, with the token from the Secret.
-    pub fn new(site: &Site, ordinal: u32) -> Probe {
+    pub fn new(site: &TestCluster, ordinal: u32) -> Probe {
         let pod = format!("pod/{}-{ordinal}", site.cluster);
         let mut forward = Command::new("kubectl")
             .args(["port-forward", "-n", &site.namespace, &pod, ":7402"])
@@ -81,7 +81,7 @@ impl Drop for Probe {
 }
 
 /// The token in the Secret of the cluster.
-pub fn token(site: &Site) -> String {
+pub fn token(site: &TestCluster) -> String {
     let secret = format!("{}-admin", site.cluster);
     let template = "go-template={{.data.token | base64decode}}";
     kubectl(&["get", "secret", &secret, "-n", &site.namespace, "-o", template]).trim().to_owned()

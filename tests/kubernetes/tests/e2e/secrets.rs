@@ -9,12 +9,12 @@ use driftkv_client::Credentials;
 use serde_json::{Value, json};
 
 use crate::kube::{apply, eventually, look, try_kubectl};
-use crate::site::{PATIENCE, Site};
+use crate::site::{PATIENCE, TestCluster};
 
 const HASTEN_EVERY: Duration = Duration::from_secs(3);
 
 /// The texts of the Secret `CLUSTER-PART` by their keys. Empty: it does not exist.
-pub fn read(site: &Site, part: &str) -> BTreeMap<String, String> {
+pub fn read(site: &TestCluster, part: &str) -> BTreeMap<String, String> {
     let secret = look(&format!("/api/v1/namespaces/{}/secrets/{}-{part}", site.namespace, site.cluster));
     let data = secret.and_then(|secret| secret["data"].as_object().cloned()).unwrap_or_default();
     let text = |value: Value| String::from_utf8(STANDARD.decode(value.as_str().unwrap()).unwrap()).unwrap();
@@ -22,14 +22,14 @@ pub fn read(site: &Site, part: &str) -> BTreeMap<String, String> {
 }
 
 /// The CA and the token that the Secret `CLUSTER-PART` has now.
-pub fn credentials(site: &Site, part: &str) -> Credentials {
+pub fn credentials(site: &TestCluster, part: &str) -> Credentials {
     let secret = read(site, part);
     Credentials::new(&secret["ca.crt"], Some(&secret["token"])).expect("credentials")
 }
 
 /// The name under which pods of `site` can mount the Secret of the user `app` of `target`. For another namespace,
 /// that is a copy. `None`: there is no such user.
-pub fn of_app(site: &Site, target: &Site) -> Option<String> {
+pub fn of_app(site: &TestCluster, target: &TestCluster) -> Option<String> {
     let secret = Some(read(target, "user-app")).filter(|secret| !secret.is_empty())?;
     if site.namespace == target.namespace {
         return Some(format!("{}-user-app", target.cluster));
@@ -41,7 +41,7 @@ pub fn of_app(site: &Site, target: &Site) -> Option<String> {
 }
 
 /// The tokens and the page key that the cluster has now, and the first line of each private key.
-pub fn all(site: &Site) -> BTreeSet<String> {
+pub fn all(site: &TestCluster) -> BTreeSet<String> {
     fn collect(value: &Value, is_secret: bool, found: &mut BTreeSet<String>) {
         match value {
             Value::String(text) if is_secret => {
@@ -66,7 +66,7 @@ pub fn all(site: &Site) -> BTreeSet<String> {
 ///
 /// A kubelet refreshes the volumes of a pod about once a minute, and whenever the pod changes. So this changes an
 /// annotation of all pods again and again, which saves time and alters nothing else.
-pub fn hastened<T>(site: &Site, what: &str, mut look: impl FnMut() -> Result<T, String>) -> (T, Duration) {
+pub fn hastened<T>(site: &TestCluster, what: &str, mut look: impl FnMut() -> Result<T, String>) -> (T, Duration) {
     let mut last: Option<Instant> = None;
     eventually(what, 2 * PATIENCE, || {
         look().inspect_err(|_| {
@@ -80,7 +80,7 @@ pub fn hastened<T>(site: &Site, what: &str, mut look: impl FnMut() -> Result<T, 
 }
 
 /// Succeeds if the condition `Secured` is about the newest spec, and has this status.
-pub fn is_secured(site: &Site, status: &str) -> Result<(), String> {
+pub fn is_secured(site: &TestCluster, status: &str) -> Result<(), String> {
     let seen = site.seen();
     let conditions = seen["status"]["conditions"].as_array().cloned().unwrap_or_default();
     let secured = conditions.into_iter().find(|condition| condition["type"] == "Secured").unwrap_or_default();
@@ -89,6 +89,6 @@ pub fn is_secured(site: &Site, status: &str) -> Result<(), String> {
 }
 
 /// Waits until the cluster is `Secured` with its newest spec. Returns how long that took.
-pub fn secured(site: &Site) -> Duration {
+pub fn secured(site: &TestCluster) -> Duration {
     hastened(site, "the cluster is Secured", || is_secured(site, "True")).1
 }

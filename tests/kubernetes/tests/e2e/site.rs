@@ -77,39 +77,39 @@ pub fn look_back() -> String {
 }
 
 /// A namespace with a KVCluster. It is deleted when the scenario is over.
-pub struct Site {
+pub struct TestCluster {
     pub namespace: String,
     pub cluster: String,
     pub replicas: u32,
 }
 
-impl Site {
+impl TestCluster {
     /// Makes the namespace, without a cluster.
-    pub fn new(namespace: &str) -> Site {
+    pub fn new(namespace: &str) -> TestCluster {
         let namespace = format!("e2e-{namespace}");
         // An interrupted run may have left this namespace behind.
         kubectl(&["delete", "namespace", &namespace, "--ignore-not-found", "--timeout=2m"]);
         restricted(&namespace);
         OPEN.with_borrow_mut(|open| open.push(namespace.clone()));
-        Site { namespace, cluster: "demo".to_owned(), replicas: 3 }
+        TestCluster { namespace, cluster: "demo".to_owned(), replicas: 3 }
     }
 
     /// Makes the namespace with a cluster that is Ready.
-    pub fn with_cluster(namespace: &str) -> Site {
-        let site = Site::new(namespace);
+    pub fn with_cluster(namespace: &str) -> TestCluster {
+        let site = TestCluster::new(namespace);
         site.apply(&image(), "");
         site.ready(PATIENCE);
         site
     }
 
-    /// Like [`Site::with_cluster`], with volumes that every machine can use. If this Kubernetes has
+    /// Like [`TestCluster::with_cluster`], with volumes that every machine can use. If this Kubernetes has
     /// none, the scenario is skipped.
-    pub fn with_roaming_cluster(namespace: &str) -> Option<Site> {
+    pub fn with_roaming_cluster(namespace: &str) -> Option<TestCluster> {
         if get(&["storageclass", ROAMING]).is_none() {
             crate::report::skip(&format!("there is no StorageClass `{ROAMING}`, whose volumes every machine can use"));
             return None;
         }
-        let site = Site::new(namespace);
+        let site = TestCluster::new(namespace);
         site.apply_with_storage(&image(), &format!("{{size: 1Gi, className: {ROAMING}}}"), "");
         site.ready(PATIENCE);
         Some(site)
@@ -120,7 +120,7 @@ impl Site {
         self.apply_with_storage(image, "{size: 1Gi}", spec);
     }
 
-    /// Like [`Site::apply`], with this value of `storage`.
+    /// Like [`TestCluster::apply`], with this value of `storage`.
     pub fn apply_with_storage(&self, image: &str, storage: &str, spec: &str) {
         let (cluster, replicas, spec) = (&self.cluster, self.replicas, spec.replace('\n', "\n  "));
         let yaml = format!(

@@ -20,7 +20,7 @@ use crate::backups::{ask, plugin};
 use crate::driver;
 use crate::nodes::security::{access, reaches, verify};
 use crate::plane::Plane;
-use crate::site::{Ended, IMAGES, Site};
+use crate::site::{Ended, IMAGES, TestCluster};
 use crate::storage::{degraded, follow, of, run_until, settle, uids};
 use crate::wire::Fault;
 
@@ -45,8 +45,8 @@ fn users(shop: &[u32], others: &[&str]) -> Value {
     json!({"users": users})
 }
 
-async fn closed(client: &Client, namespace: &str) -> Site {
-    let mut site = Site::new(client, namespace).await;
+async fn closed(client: &Client, namespace: &str) -> TestCluster {
+    let mut site = TestCluster::new(client, namespace).await;
     site.nodes.guard();
     site.create_with(IMAGES[0], json!({"security": users(&[1], &[])})).await;
     pass(&site).await;
@@ -63,41 +63,41 @@ async fn closed(client: &Client, namespace: &str) -> Site {
 }
 
 /// Makes one pass. Returns the status after it.
-async fn pass(site: &Site) -> KVClusterStatus {
+async fn pass(site: &TestCluster) -> KVClusterStatus {
     site.operator(None).pass(&site.get().await.unwrap()).await;
     site.get().await.unwrap().status.unwrap()
 }
 
 /// Runs until Secured says this, and the cluster is at rest.
-async fn becomes(site: &Site, said: &str) {
+async fn becomes(site: &TestCluster, said: &str) {
     run_until(site, said, |status| secured(status).0 == said).await;
     settle(site).await;
     assert_eq!(secured(&pass(site).await).0, said);
 }
 
-async fn change(site: &Site, security: Value) {
+async fn change(site: &TestCluster, security: Value) {
     site.change(json!({"spec": {"security": security}})).await;
 }
 
-async fn pause(site: &Site, value: &str) {
+async fn pause(site: &TestCluster, value: &str) {
     site.change(json!({"metadata": {"annotations": {"driftkv.io/paused": value}}})).await;
 }
 
-async fn overwrite(site: &Site, name: &str, files: &Files) {
+async fn overwrite(site: &TestCluster, name: &str, files: &Files) {
     let patch = Patch::Merge(json!({"stringData": files.0}));
     of::<Secret>(site).patch(name, &PatchParams::default(), &patch).await.expect("a change");
 }
 
-async fn delete(site: &Site, name: &str) {
+async fn delete(site: &TestCluster, name: &str) {
     of::<Secret>(site).delete(name, &DeleteParams::default()).await.expect("a deletion");
 }
 
-async fn create(site: &Site, secret: &Secret) {
+async fn create(site: &TestCluster, secret: &Secret) {
     of::<Secret>(site).create(&PostParams::default(), secret).await.expect("a Secret");
 }
 
 /// The keys as a person saves them, without owner and version.
-async fn saved_keys(site: &Site) -> Secret {
+async fn saved_keys(site: &TestCluster) -> Secret {
     let secret = of::<Secret>(site).get("demo-keys").await.expect("the keys");
     let ObjectMeta { name, labels, .. } = secret.metadata.clone();
     Secret { metadata: ObjectMeta { name, labels, ..ObjectMeta::default() }, ..secret }
@@ -196,7 +196,7 @@ async fn hindered(client: &Client) {
     let revoked = secrets(&site).await;
     assert_eq!((names(&revoked).as_str(), access(&revoked["node"]).users.len()), ("admin keys node user-guest", 0));
 
-    let mut new = Site::new(client, "closed-taken").await;
+    let mut new = TestCluster::new(client, "closed-taken").await;
     create(&new, &foreign("demo-node")).await;
     new.nodes.guard();
     new.create_with(IMAGES[0], json!({"security": {}})).await;
@@ -210,7 +210,7 @@ async fn hindered(client: &Client) {
 async fn made_again(client: &Client) {
     let mut site = closed(client, "closed-again").await;
     let (saved, first) = (saved_keys(&site).await, secrets(&site).await);
-    let again = async |site: &mut Site, kept: Option<&Secret>, spec: Value| {
+    let again = async |site: &mut TestCluster, kept: Option<&Secret>, spec: Value| {
         site.delete().await;
         if let Some(kept) = kept {
             site.machines.forget_all_but(None).await;
@@ -287,7 +287,7 @@ async fn restored(plane: &Plane, client: &Client) {
     change(&site, json!({"caGeneration": 2, "users": users(&[2], &["report"])["users"]})).await;
     becomes(&site, "True/Closed").await;
     let (saved, newest) = (saved_keys(&site).await, secrets(&site).await);
-    let keep_only_keys = async |site: &Site| {
+    let keep_only_keys = async |site: &TestCluster| {
         site.delete().await;
         site.machines.forget_all_but(None).await;
         create(site, &saved).await;

@@ -12,11 +12,11 @@ use kube::api::ListParams;
 use super::secured;
 use crate::machines::files;
 use crate::nodes::security::{Mount, access, reaches};
-use crate::site::Site;
+use crate::site::TestCluster;
 use crate::storage::of;
 
 /// The Secrets of the site, by their names without `demo-`.
-pub async fn secrets(site: &Site) -> BTreeMap<String, Files> {
+pub async fn secrets(site: &TestCluster) -> BTreeMap<String, Files> {
     let all = of::<Secret>(site).list(&ListParams::default()).await.expect("the Secrets");
     all.iter().map(|secret| (secret.name_any().trim_start_matches("demo-").to_owned(), files(secret))).collect()
 }
@@ -33,7 +33,7 @@ pub struct Rules {
 
 impl Rules {
     /// Panics if a rule is broken. Returns the names of the Secrets that have changed since the last check.
-    pub async fn check(&mut self, site: &Site, have_nodes_moved: bool) -> Vec<String> {
+    pub async fn check(&mut self, site: &TestCluster, have_nodes_moved: bool) -> Vec<String> {
         assert_eq!(site.nodes.breaches(), [""; 0], "{}", site.namespace);
         let now = secrets(site).await;
         let changed = now.iter().filter(|(name, files)| self.last.get(*name) != Some(files));
@@ -69,7 +69,7 @@ impl Rules {
     }
 
     /// Panics if an event or the status shows a token or a key.
-    pub async fn nothing_leaked(&self, site: &Site) {
+    pub async fn nothing_leaked(&self, site: &TestCluster) {
         let events = of::<Event>(site).list(&ListParams::default()).await.expect("the events");
         let reported = format!("{events:?} {:?}", site.get().await);
         assert!(self.hidden.len() >= 5 && reported.contains("Secret demo-keys"), "there is nothing to compare");
@@ -115,7 +115,7 @@ fn all_accept_their_callers(secrets: &BTreeMap<String, Files>, mounts: &BTreeMap
     }
 }
 
-async fn secured_is_true(site: &Site, secrets: &BTreeMap<String, Files>, mounts: &BTreeMap<String, Mount>) {
+async fn secured_is_true(site: &TestCluster, secrets: &BTreeMap<String, Files>, mounts: &BTreeMap<String, Mount>) {
     let cluster = site.get().await.unwrap();
     let status = cluster.status.unwrap();
     if secured(&status).0 != "True/Closed" || Some(status.observed_generation) != cluster.metadata.generation {

@@ -12,14 +12,14 @@ use crate::kube::{apply, condition, eventually, get, kubectl, run};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::{skip, wanted};
-use crate::site::{PATIENCE, Site, image, signalled};
+use crate::site::{PATIENCE, TestCluster, image, signalled};
 
 /// The time between two snapshots, in which the nodes go on writing.
 const APART: Duration = Duration::from_secs(2);
 const RESTORE: Duration = Duration::from_secs(30);
 
 pub fn restored(_: &Operator) {
-    let site = Site::with_cluster("backup");
+    let site = TestCluster::with_cluster("backup");
     let Some(directories) = directories(&site) else { return site.end() };
     let copy = restore(&site, &back_up(&site, &directories));
     kubectl(&["delete", "kvcluster", &site.cluster, "-n", &site.namespace]);
@@ -28,7 +28,7 @@ pub fn restored(_: &Operator) {
 }
 
 /// Runs the load `before`, and makes the backup `monday` under another load. Returns the directories of its copies.
-pub fn back_up(site: &Site, directories: &[String; 3]) -> [String; 3] {
+pub fn back_up(site: &TestCluster, directories: &[String; 3]) -> [String; 3] {
     know_snapshots();
     Load::run_for(site, "before", 5, "--bucket before");
     let load = Load::start_with(site, "meanwhile", "--bucket meanwhile");
@@ -40,8 +40,8 @@ pub fn back_up(site: &Site, directories: &[String; 3]) -> [String; 3] {
 }
 
 /// Restores that backup beside its original, as the cluster `copy`.
-pub fn restore(site: &Site, copies: &[String; 3]) -> Site {
-    let copy = Site { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
+pub fn restore(site: &TestCluster, copies: &[String; 3]) -> TestCluster {
+    let copy = TestCluster { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
     let storage = json!({"size": "1Gi", "className": played_class()});
     let spec = json!({"replicas": 3, "partitions": 64, "image": image(), "restoreFrom": "monday", "storage": storage});
     let object =
@@ -55,14 +55,14 @@ pub fn restore(site: &Site, copies: &[String; 3]) -> Site {
 }
 
 pub fn copied_to_another_namespace(_: &Operator) {
-    let site = Site::with_cluster("original");
+    let site = TestCluster::with_cluster("original");
     let Some(directories) = directories(&site) else { return site.end() };
     let nodes = [0, 1, 2].map(|ordinal| environment_of(&site, ordinal));
     assert!(nodes.iter().all(|node| signalled("-STOP", node)));
     let copied = directories.each_ref().map(|from| run("cp", &["-a", from, &format!("{from}-copy")], "").is_ok);
     assert!(nodes.iter().all(|node| signalled("-CONT", node)) && copied == [true; 3]);
 
-    let copy = Site::new("copy");
+    let copy = TestCluster::new("copy");
     let storage = json!({"size": "1Gi", "className": "played"});
     let spec = json!({"replicas": 3, "partitions": 64, "image": image(), "storage": storage});
     let object =
@@ -119,7 +119,7 @@ pub fn know_snapshots() {
 }
 
 /// The directories of the volumes. If they are not on this machine, the scenario is skipped.
-pub fn directories(site: &Site) -> Option<[String; 3]> {
+pub fn directories(site: &TestCluster) -> Option<[String; 3]> {
     let directory = |ordinal| site.volume(ordinal)["spec"]["hostPath"]["path"].as_str().unwrap_or_default().to_owned();
     let directories = [0, 1, 2].map(directory);
     if !Path::new(&directories[0]).exists() {
@@ -130,17 +130,17 @@ pub fn directories(site: &Site) -> Option<[String; 3]> {
 }
 
 /// A variable that only the process of this node has.
-fn environment_of(site: &Site, ordinal: u32) -> String {
+fn environment_of(site: &TestCluster, ordinal: u32) -> String {
     format!("DRIFTKV_ADVERTISE_PEER=demo-{ordinal}.demo-nodes.{}.svc:7401", site.namespace)
 }
 
-fn made(site: &Site, kind: &str, name: &str) -> Value {
+fn made(site: &TestCluster, kind: &str, name: &str) -> Value {
     let look = || get(&[kind, name, "-n", &site.namespace]).ok_or_else(|| site.seen()["status"].to_string());
     eventually(&format!("{kind} {name} exists"), PATIENCE, look).0
 }
 
 /// Takes the snapshot that the operator asks for. Returns the directory of the copy.
-pub fn take(site: &Site, ordinal: u32, directory: &str) -> String {
+pub fn take(site: &TestCluster, ordinal: u32, directory: &str) -> String {
     let (name, copy) = (format!("monday-{ordinal}"), format!("{directory}-copy"));
     let source = made(site, "volumesnapshot", &name)["spec"]["source"].clone();
     assert_eq!(source["persistentVolumeClaimName"], format!("data-demo-{ordinal}"));
@@ -155,14 +155,14 @@ pub fn take(site: &Site, ordinal: u32, directory: &str) -> String {
 }
 
 /// Gives a claim of the restored cluster the copy that it asks for.
-pub fn provide(site: &Site, ordinal: u32, directory: &str) {
+pub fn provide(site: &TestCluster, ordinal: u32, directory: &str) {
     let claim = made(site, "pvc", &format!("data-{}-{ordinal}", site.cluster));
     assert_eq!(claim["spec"]["dataSource"]["name"], format!("monday-{ordinal}"));
     bind(site, ordinal, directory);
 }
 
 /// Makes `directory` the volume of a node.
-fn bind(site: &Site, ordinal: u32, directory: &str) {
+fn bind(site: &TestCluster, ordinal: u32, directory: &str) {
     let name = format!("data-{}-{ordinal}", site.cluster);
     let claim = made(site, "pvc", &name);
     let volume = json!({

@@ -4,14 +4,14 @@ use serde_json::{Value, json};
 
 use super::plugin::plugin;
 use crate::operator::Operator;
-use crate::site::{PATIENCE, Site, image};
+use crate::site::{PATIENCE, TestCluster, image};
 
 const SPEC: &str = "buckets:
 - {name: sessions, conflicts: LastWriteWins, defaultTtl: 1h, writeQuorum: 3}
 limits: {namesMax: 50}";
 
 pub fn declared_and_counted(_: &Operator) {
-    let site = Site::new("buckets");
+    let site = TestCluster::new("buckets");
     site.apply(&image(), SPEC);
     site.ready(PATIENCE);
     let run = |line: &str| plugin(&site, &line.split(' ').collect::<Vec<_>>());

@@ -9,26 +9,26 @@ use crate::kube::{eventually, get, items, kubectl};
 use crate::load::Load;
 use crate::operator::{HOME, Operator};
 use crate::report::{self, wanted};
-use crate::site::{PATIENCE, Site, image, name, next_image};
+use crate::site::{PATIENCE, TestCluster, image, name, next_image};
 
 /// How long it should take to replace three nodes, one after the other.
 const ROLLOUT: Duration = Duration::from_secs(60);
 const REPAIR: Duration = Duration::from_secs(30);
 const TAKEOVER: Duration = Duration::from_secs(20);
 
-fn images(site: &Site) -> Vec<String> {
+fn images(site: &TestCluster) -> Vec<String> {
     let image = |pod: &Value| pod["spec"]["containers"][0]["image"].as_str().unwrap_or_default().to_owned();
     site.pods().iter().map(image).collect()
 }
 
-fn run_by(site: &Site, image: &str) -> bool {
+fn run_by(site: &TestCluster, image: &str) -> bool {
     let images = images(site);
     images.len() == 3 && images.iter().all(|of| of == image)
 }
 
 /// Waits until all pods of `before` are replaced and the cluster is Ready. Returns how long that
 /// took.
-pub fn rolled(site: &Site, before: &[(String, String)]) -> Duration {
+pub fn rolled(site: &TestCluster, before: &[(String, String)]) -> Duration {
     let (_, took) = eventually("every pod is replaced", 4 * ROLLOUT, || {
         let now = site.uids();
         // Only one node may be away at a time.
@@ -41,7 +41,7 @@ pub fn rolled(site: &Site, before: &[(String, String)]) -> Duration {
 }
 
 pub fn rolling_update(_: &Operator) {
-    let site = Site::with_cluster("rollout");
+    let site = TestCluster::with_cluster("rollout");
     let load = Load::start(&site, "load");
     let before = site.uids();
     site.apply(&next_image(), "");
@@ -61,7 +61,7 @@ const HANDOVER: Duration = Duration::from_secs(1);
 const MEMORY: &str = "memory";
 
 /// The name of the node that leads, as the nodes say.
-fn leader(site: &Site) -> String {
+fn leader(site: &TestCluster) -> String {
     let layout: Value = serde_json::from_str(&plugin(site, &["layout", "show", "-o", "json"])).unwrap_or_default();
     layout["leader"].as_str().unwrap_or_default().to_owned()
 }
@@ -71,7 +71,7 @@ pub fn rolling_update_with_leader(_: &Operator) {
     // store can answer a write then.
     let is_in_memory = get(&["storageclass", MEMORY]).is_some();
     let storage = if is_in_memory { format!("{{size: 1Gi, className: {MEMORY}}}") } else { "{size: 1Gi}".to_owned() };
-    let site = Site::new("leader");
+    let site = TestCluster::new("leader");
     site.apply_with_storage(&image(), &storage, "mode: Leader");
     site.ready(PATIENCE);
     let first = leader(&site);
@@ -114,7 +114,7 @@ fn trouble(pod: &Value) -> String {
 }
 
 pub fn crash_loop(_: &Operator) {
-    let site = Site::with_cluster("crash-loop");
+    let site = TestCluster::with_cluster("crash-loop");
     let (load, before) = (Load::start(&site, "load"), site.uids());
     site.apply(&image(), FAILING);
     let (sick, _) = eventually("a pod is in a crash loop", PATIENCE, || {
@@ -137,7 +137,7 @@ pub fn crash_loop(_: &Operator) {
 pub const BROKEN: &str = "driftkv:does-not-exist";
 
 /// Waits until exactly `expected` pods cannot get their image.
-pub fn without_image(site: &Site, expected: usize) {
+pub fn without_image(site: &TestCluster, expected: usize) {
     let is_stuck = |pod: &&Value| {
         let reason = pod["status"]["containerStatuses"][0]["state"]["waiting"]["reason"].as_str().unwrap_or_default();
         matches!(reason, "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull")
@@ -151,7 +151,7 @@ pub fn without_image(site: &Site, expected: usize) {
 }
 
 pub fn broken_image(_: &Operator) {
-    let site = Site::with_cluster("broken");
+    let site = TestCluster::with_cluster("broken");
     let load = Load::start(&site, "load");
     site.apply(BROKEN, "");
     without_image(&site, 1);
@@ -174,7 +174,7 @@ pub fn broken_image(_: &Operator) {
 }
 
 pub fn operator_killed(operator: &Operator) {
-    let site = Site::with_cluster("takeover");
+    let site = TestCluster::with_cluster("takeover");
     let load = Load::start(&site, "load");
     let before = site.uids();
     site.apply(&next_image(), "");

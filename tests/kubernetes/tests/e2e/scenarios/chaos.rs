@@ -14,7 +14,7 @@ use crate::load::Load;
 use crate::operator::Operator;
 use crate::probe::Probe;
 use crate::report::{self, wanted};
-use crate::site::{PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, TestCluster, image, name};
 
 /// The length of each measured load in seconds.
 const LOAD_S: u64 = 6;
@@ -22,7 +22,7 @@ const SOON: Duration = Duration::from_secs(5);
 const EXPIRY: Duration = Duration::from_secs(2);
 
 /// Starts an experiment, and waits until every node injects it.
-fn begin(site: &Site, text: &str) {
+fn begin(site: &TestCluster, text: &str) {
     annotate(site, text);
     eventually("every node has it", PATIENCE, || {
         let (words, _) = says(site, "ChaosInjected", PATIENCE);
@@ -31,13 +31,13 @@ fn begin(site: &Site, text: &str) {
 }
 
 /// Ends the experiment. Returns how long that took.
-fn end(site: &Site) -> Duration {
+fn end(site: &TestCluster) -> Duration {
     remove(site);
     says(site, "ChaosCleared", PATIENCE).1
 }
 
 /// Adds up a counter of all targets in the status.
-fn counted(site: &Site, field: &str) -> u64 {
+fn counted(site: &TestCluster, field: &str) -> u64 {
     let targets = site.seen()["status"]["chaos"]["targets"].as_array().cloned().unwrap_or_default();
     targets.iter().filter_map(|target| target[field].as_u64()).sum()
 }
@@ -66,7 +66,7 @@ pub fn timing_and_drops(_: &Operator) {
 }
 
 /// The total time and the number of a node's disk syncs.
-fn syncs(site: &Site, node: u32) -> (f64, f64) {
+fn syncs(site: &TestCluster, node: u32) -> (f64, f64) {
     let path = format!("/api/v1/namespaces/{}/pods/{}-{node}:7403/proxy/metrics", site.namespace, site.cluster);
     let page = kubectl(&["get", "--raw", &path]);
     let of = |end: &str| {
@@ -77,7 +77,7 @@ fn syncs(site: &Site, node: u32) -> (f64, f64) {
     (of("sum"), of("count"))
 }
 
-fn slow_disk(site: &Site) {
+fn slow_disk(site: &TestCluster) {
     let mean_ms = |(s, n): (f64, f64), (s2, n2): (f64, f64)| 1_000.0 * (s2 - s) / (n2 - n).max(1.0);
     begin(site, "{id: slow-disk, for: 120s, seed: 7, faults: [{kind: slow-disk, node: demo-2, mean: 50ms}]}");
     let before = [1, 2].map(|node| syncs(site, node));
@@ -93,14 +93,14 @@ fn slow_disk(site: &Site) {
 }
 
 /// Runs `driftkv` in the pod of a node, connected to that node alone. Returns what it printed.
-fn in_pod(site: &Site, node: u32, words: &[&str]) -> String {
+fn in_pod(site: &TestCluster, node: u32, words: &[&str]) -> String {
     let pod = format!("{}-{node}", site.cluster);
     let start = ["exec", "-n", &site.namespace, &pod, "-c", "node", "--", "/usr/local/bin/driftkv"];
     kubectl(&[&start[..], words, &["--endpoint=127.0.0.1:7400"]].concat())
 }
 
 /// How many siblings of `key` the node returns.
-fn siblings(site: &Site, node: u32, key: &str) -> usize {
+fn siblings(site: &TestCluster, node: u32, key: &str) -> usize {
     let json = in_pod(site, node, &["get", key, "-o", "json"]);
     let value: Value = serde_json::from_str(&json).expect("JSON of driftkv get");
     value["siblings"].as_array().map_or(0, Vec::len)
@@ -140,11 +140,11 @@ pub fn partition_and_pause(_: &Operator) {
 }
 
 /// How many hints others hold for the node, according to the status.
-fn owed(site: &Site, node: u32) -> u64 {
+fn owed(site: &TestCluster, node: u32) -> u64 {
     site.seen()["status"]["nodes"][node as usize]["hintsOwed"].as_u64().unwrap_or_default()
 }
 
-fn pause(site: &Site) {
+fn pause(site: &TestCluster) {
     // The operator asks a silent node for a while, so its status may show the hints only after some seconds.
     let load = Load::start(site, "pause");
     annotate(site, "{id: asleep, for: 22s, faults: [{kind: pause, node: demo-3, down: 20s}]}");
@@ -190,7 +190,7 @@ pub fn kill_and_ids(_: &Operator) {
 }
 
 /// When the experiment ends, according to the status.
-fn ends_at(site: &Site) -> SystemTime {
+fn ends_at(site: &TestCluster) -> SystemTime {
     let text = site.seen()["status"]["chaos"]["endsAt"].as_str().unwrap_or_default().to_owned();
     let time: k8s_openapi::jiff::Timestamp = text.parse().expect("a time");
     time.into()
@@ -243,11 +243,12 @@ pub fn without_operator(operator: &Operator) {
     site.end();
 }
 
-fn rollout_waits(site: &Site, text: &str) {
+fn rollout_waits(site: &TestCluster, text: &str) {
     begin(site, text);
     let before = site.uids();
     site.apply(&image(), "allowFaults: true\nlimits: {siblingsMax: 32}");
-    let reason = |site: &Site| condition(&site.seen(), "Progressing").map(|(_, reason)| reason).unwrap_or_default();
+    let reason =
+        |site: &TestCluster| condition(&site.seen(), "Progressing").map(|(_, reason)| reason).unwrap_or_default();
     eventually("the rollout waits", PATIENCE, || match reason(site) {
         reason if reason == "WaitingForChaos" => Ok(()),
         other => Err(other),

@@ -15,7 +15,7 @@ use crate::operator::{self, HOME, OTHER, Operator, RELEASE};
 use crate::pod::Terminal;
 use crate::report::{self, wanted};
 use crate::secrets;
-use crate::site::{PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, TestCluster, image, name};
 
 const TESTED: Duration = Duration::from_secs(60);
 const UPGRADED: Duration = Duration::from_secs(60);
@@ -70,12 +70,12 @@ fn experiments() -> Vec<String> {
 
 pub fn examples(_: &Operator) {
     let directory = root().join("examples").display().to_string();
-    let small = Site::new("example");
+    let small = TestCluster::new("example");
     kubectl(&["apply", "-n", &small.namespace, "-f", &format!("{directory}/kvcluster.yaml")]);
     small.ready(PATIENCE);
     secrets::secured(&small);
     small.end();
-    let site = Site::new("example-local");
+    let site = TestCluster::new("example-local");
     kubectl(&["apply", "-n", &site.namespace, "-f", &format!("{directory}/local.yaml")]);
     site.ready(PATIENCE);
     let files = experiments();
@@ -107,7 +107,7 @@ pub fn upgrade(operator: &Operator) {
     operator.uninstall();
     apply("default", SINCE);
     operator::install(helm3, RELEASE, HOME, &root().join(BEFORE).display().to_string(), &["--take-ownership"]);
-    let site = Site::with_cluster("upgrade");
+    let site = TestCluster::with_cluster("upgrade");
     let load = Load::start(&site, "load");
     load.warm_up();
     let before = (site.uids(), site.ring(), revision(&site));
@@ -129,13 +129,13 @@ pub fn upgrade(operator: &Operator) {
 }
 
 /// The newest revision of the pod template.
-fn revision(site: &Site) -> Value {
+fn revision(site: &TestCluster) -> Value {
     get(&["statefulset", &site.cluster, "-n", &site.namespace]).expect("the StatefulSet")["status"]["updateRevision"]
         .clone()
 }
 
 pub fn another_release(operator: &Operator) {
-    let site = Site::with_cluster("other-release");
+    let site = TestCluster::with_cluster("other-release");
     Load::run_for(&site, "load", 5, "");
     let before = (site.uids(), site.ring());
     operator.uninstall();

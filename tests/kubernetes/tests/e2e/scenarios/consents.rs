@@ -12,21 +12,21 @@ use crate::operator::Operator;
 use crate::pod::Terminal;
 use crate::probe::{Probe, token};
 use crate::report;
-use crate::site::{PATIENCE, Site, image};
+use crate::site::{PATIENCE, TestCluster, image};
 
 const KEY: &str = "chaos.driftkv.io/experiment";
 const LABEL: &str = "chaos.driftkv.io/allowed";
 const NODES: u32 = 5;
 
 /// A site for experiments, with every consent given.
-pub fn stage(namespace: &str) -> Site {
+pub fn stage(namespace: &str) -> TestCluster {
     let site = begin(namespace);
     allow(&site);
     site
 }
 
-fn begin(namespace: &str) -> Site {
-    let site = Site { replicas: NODES, ..Site::new(namespace) };
+fn begin(namespace: &str) -> TestCluster {
+    let site = TestCluster { replicas: NODES, ..TestCluster::new(namespace) };
     site.apply(&image(), "allowFaults: true");
     site.ready(PATIENCE);
     site
@@ -34,14 +34,14 @@ fn begin(namespace: &str) -> Site {
 
 /// Asks for a new token. Returns the old one. Kubernetes needs some time to bring the new token to
 /// the nodes, so a scenario does other things before it calls [`rotated`].
-pub fn rotate(site: &Site) -> String {
+pub fn rotate(site: &TestCluster) -> String {
     let (first, secret) = (token(site), format!("{}-admin", site.cluster));
     kubectl(&["annotate", "secret", &secret, "-n", &site.namespace, "driftkv.io/rotate=e2e"]);
     first
 }
 
 /// Waits until the nodes accept only the new token.
-pub fn rotated(site: &Site, first: &str) {
+pub fn rotated(site: &TestCluster, first: &str) {
     let secret = format!("{}-admin", site.cluster);
     let template = "go-template={{.data.accepted | base64decode}}";
     let words = ["get", "secret", &secret, "-n", &site.namespace, "-o", template];
@@ -68,24 +68,24 @@ pub fn rotated(site: &Site, first: &str) {
 }
 
 /// Gives the consent of the namespace.
-pub fn allow(site: &Site) {
+pub fn allow(site: &TestCluster) {
     kubectl(&["label", "namespace", &site.namespace, &format!("{LABEL}=true")]);
 }
 
 /// Writes the text of an experiment into the annotation.
-pub fn annotate(site: &Site, text: &str) {
+pub fn annotate(site: &TestCluster, text: &str) {
     let value = format!("{KEY}={text}");
     kubectl(&["annotate", "--overwrite", "kvcluster", &site.cluster, "-n", &site.namespace, &value]);
 }
 
 /// Removes the annotation.
-pub fn remove(site: &Site) {
+pub fn remove(site: &TestCluster) {
     kubectl(&["annotate", "kvcluster", &site.cluster, "-n", &site.namespace, &format!("{KEY}-")]);
 }
 
 /// Waits until the condition ChaosActive has this reason. Returns its message, and how long that
 /// took.
-pub fn says(site: &Site, reason: &str, within: Duration) -> (String, Duration) {
+pub fn says(site: &TestCluster, reason: &str, within: Duration) -> (String, Duration) {
     eventually(&format!("ChaosActive says {reason}"), within, || {
         let object = site.seen();
         let conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
@@ -97,7 +97,7 @@ pub fn says(site: &Site, reason: &str, within: Duration) -> (String, Duration) {
     })
 }
 
-fn nothing_happened(site: &Site) {
+fn nothing_happened(site: &TestCluster) {
     assert_eq!(condition(&site.seen(), "ChaosActive").map(|said| said.0).as_deref(), Some("False"));
     assert_eq!(site.seen()["status"]["chaos"], Value::Null, "something was begun");
 }
@@ -136,7 +136,7 @@ pub fn refusals(operator: &Operator) {
 /// Any pod may use the client port. A pod without the labels of the laboratory does not reach the
 /// admin port, even with the token.
 pub fn network_policy(_: &Operator) {
-    let site = Site::new("network-policy");
+    let site = TestCluster::new("network-policy");
     site.apply(&image(), "allowFaults: true");
     site.ready(PATIENCE);
     let (unlabelled, laboratory) = (Terminal::unlabelled(&site), Terminal::of_laboratory(&site));
@@ -154,8 +154,8 @@ pub fn network_policy(_: &Operator) {
 
 /// A small cluster whose spec does not allow faults, in a namespace that does not allow them
 /// either.
-fn without_the_specs_consent(site: &Site) {
-    let small = Site { namespace: site.namespace.clone(), cluster: "plain".to_owned(), replicas: 1 };
+fn without_the_specs_consent(site: &TestCluster) {
+    let small = TestCluster { namespace: site.namespace.clone(), cluster: "plain".to_owned(), replicas: 1 };
     small.apply(&image(), "replicationFactor: 1\nreadQuorum: 1\nwriteQuorum: 1");
     small.ready(PATIENCE);
     annotate(&small, "{for: 10s, allowQuorumLoss: true, faults: [{kind: pause, node: plain-0, down: 1s}]}");
@@ -165,7 +165,7 @@ fn without_the_specs_consent(site: &Site) {
     kubectl(&["delete", "kvcluster", &small.cluster, "-n", &small.namespace, "--wait=false"]);
 }
 
-fn vocabulary(site: &Site) {
+fn vocabulary(site: &TestCluster) {
     annotate(site, "for: 10s\nfaults:\n- {kind: pause, node: demo-0, down: 1s}\n- {kind: explode, node: demo-0}\n");
     let (words, _) = says(site, "ChaosInvalid", PATIENCE);
     assert!(words.contains("line 4, column 10"), "{words}");
@@ -179,7 +179,7 @@ fn vocabulary(site: &Site) {
 }
 
 /// The admin port also accepts faults, but only with the token.
-fn forged(site: &Site) {
+fn forged(site: &TestCluster) {
     let probe = Probe::new(site, 0);
     for token in [None, Some("0123456789abcdef0123456789abcdef")] {
         let applied = probe.apply(token, PAUSE).expect_err("a forged call is refused");
@@ -192,7 +192,7 @@ fn forged(site: &Site) {
 
 /// Installs the chart's admission policy for a group that the administrator of this cluster does
 /// not belong to.
-fn policy(site: &Site) {
+fn policy(site: &TestCluster) {
     let chart = std::path::PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../charts/driftkv").display().to_string();
     let set = "chaos.admissionPolicy.enabled=true,chaos.admissionPolicy.groups={chaos-engineers}";
     let words = ["template", "guard", &chart, "-n", "guard", "--kube-version", "1.33.0"];

@@ -20,14 +20,14 @@ use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::say;
 use crate::secrets::{self, hastened, is_secured, secured};
-use crate::site::{PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, TestCluster, image, name};
 
 const PUT_EVERY: Duration = Duration::from_millis(50);
 const OWN_NAME: &str = "kv.example.com";
 const PUBLIC_NAME: &str = "public.example.com";
 
 pub fn changed(_: &Operator) {
-    let (site, runtime) = (Site::with_cluster("keys"), Runtime::new().unwrap());
+    let (site, runtime) = (TestCluster::with_cluster("keys"), Runtime::new().unwrap());
     Load::run_for(&site, "open", 5, "--bucket open");
     make_optional(&site);
     let (processes, folder) = (processes(&site), tempfile::tempdir().unwrap());
@@ -73,17 +73,17 @@ impl Drop for End<'_> {
 }
 
 /// Takes an unsecured cluster to `Required`.
-pub fn secure(site: &Site) {
+pub fn secure(site: &TestCluster) {
     make_optional(site);
     require(site, &Runtime::new().unwrap());
 }
 
-fn change(site: &Site, security: Value) {
+fn change(site: &TestCluster, security: Value) {
     let patch = json!({"spec": {"security": security}}).to_string();
     kubectl(&["patch", "kvcluster", &site.cluster, "-n", &site.namespace, "--type=merge", "-p", &patch]);
 }
 
-fn make_optional(site: &Site) {
+fn make_optional(site: &TestCluster) {
     is_secured(site, "False").expect("an unsecured cluster says so");
     change(site, json!({"mode": "Optional"}));
     let (_, took) = hastened(site, "the user has a Secret", || {
@@ -95,7 +95,7 @@ fn make_optional(site: &Site) {
     say(format!("Optional after {} s", took.as_secs()));
 }
 
-fn require(site: &Site, runtime: &Runtime) {
+fn require(site: &TestCluster, runtime: &Runtime) {
     let exposed = secrets::read(site, "admin")["token"].clone();
     change(site, json!({"mode": "Required"}));
     say(format!("Required after {} s", secured(site).as_secs()));
@@ -114,7 +114,7 @@ fn require(site: &Site, runtime: &Runtime) {
 }
 
 /// This step leaves the kubelets their own pace, so the nodes get the new folder at different times.
-fn renew(site: &Site, runtime: &Runtime) {
+fn renew(site: &TestCluster, runtime: &Runtime) {
     let ca = secrets::read(site, "user-app")["ca.crt"].clone();
     assert!(shows(site, runtime, OWN_NAME, &ca).is_err());
     change(site, json!({"names": [OWN_NAME]}));
@@ -123,7 +123,7 @@ fn renew(site: &Site, runtime: &Runtime) {
     say(format!("a new certificate after {} s, without hastening the kubelets", took.as_secs()));
 }
 
-fn replace_ca(site: &Site, runtime: &Runtime) {
+fn replace_ca(site: &TestCluster, runtime: &Runtime) {
     let old = secrets::read(site, "user-app")["ca.crt"].clone();
     change(site, json!({"caGeneration": 2}));
     say(format!("a new CA after {} s", secured(site).as_secs()));
@@ -134,11 +134,11 @@ fn replace_ca(site: &Site, runtime: &Runtime) {
     }
 }
 
-fn give_tokens(site: &Site, tokens: &[u32]) {
+fn give_tokens(site: &TestCluster, tokens: &[u32]) {
     change(site, json!({"users": [{"name": "app", "write": ["*"], "tokens": tokens}]}));
 }
 
-fn rotate(site: &Site, runtime: &Runtime) {
+fn rotate(site: &TestCluster, runtime: &Runtime) {
     give_tokens(site, &[1, 2]);
     let (_, took) = hastened(site, "all Sessions have the new token", || {
         let admin = secrets::credentials(site, "admin");
@@ -157,7 +157,7 @@ fn rotate(site: &Site, runtime: &Runtime) {
 }
 
 /// Nobody updates the folder of the Session any more, so it keeps the token that is revoked.
-fn revoke(site: &Site, runtime: &Runtime, session: &Session) {
+fn revoke(site: &TestCluster, runtime: &Runtime, session: &Session) {
     let get = || runtime.block_on(session.get("session", "0", GetOptions::default()));
     get().expect("the token is still valid");
     let revoked = secrets::credentials(site, "user-app");
@@ -173,7 +173,7 @@ fn revoke(site: &Site, runtime: &Runtime, session: &Session) {
     assert_eq!(plugin(site, &["--as-user", "app", "get", "-b", "session", "0"]), "value");
 }
 
-fn external(site: &Site, runtime: &Runtime) {
+fn external(site: &TestCluster, runtime: &Runtime) {
     let made = rcgen::generate_simple_self_signed([PUBLIC_NAME.to_owned()]).unwrap();
     let data = json!({"tls.crt": made.cert.pem(), "tls.key": made.signing_key.serialize_pem()});
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": {"name": "public"}, "stringData": data});
@@ -188,7 +188,7 @@ fn external(site: &Site, runtime: &Runtime) {
 }
 
 /// Unsecures a cluster. The second change does not wait for the first, so the operator must keep the order.
-pub fn unsecure(site: &Site) {
+pub fn unsecure(site: &TestCluster) {
     change(site, json!({"mode": "Optional"}));
     change(site, json!({"mode": "Disabled"}));
     let (_, took) = hastened(site, "the cluster is unsecured", || {
@@ -203,7 +203,7 @@ pub fn unsecure(site: &Site) {
 
 /// The claim of a node that left a secured cluster does not start without TLS. The status says what to do.
 pub fn grown_on_an_old_claim(_: &Operator) {
-    let site = Site { replicas: 4, ..Site::new("old-claim") };
+    let site = TestCluster { replicas: 4, ..TestCluster::new("old-claim") };
     let scale = |replicas| kubectl(&["scale", "kvcluster/demo", "-n", &site.namespace, "--replicas", replicas]);
     site.apply(&image(), "security: {users: [{name: app, write: [lab]}]}");
     site.ready(PATIENCE);
@@ -226,7 +226,7 @@ pub fn grown_on_an_old_claim(_: &Operator) {
 }
 
 /// The UID of each pod, and how often its node was restarted.
-fn processes(site: &Site) -> Vec<[Value; 2]> {
+fn processes(site: &TestCluster) -> Vec<[Value; 2]> {
     let of = |pod: &Value| {
         [&pod["metadata"]["uid"], &pod["status"]["containerStatuses"][0]["restartCount"]].map(Value::clone)
     };
@@ -234,20 +234,20 @@ fn processes(site: &Site) -> Vec<[Value; 2]> {
 }
 
 /// Does for `folder` what a kubelet does for a mounted Secret.
-fn mount(site: &Site, folder: &Path) {
+fn mount(site: &TestCluster, folder: &Path) {
     for (key, text) in secrets::read(site, "user-app") {
         std::fs::write(folder.join("next"), text).unwrap();
         std::fs::rename(folder.join("next"), folder.join(key)).unwrap();
     }
 }
 
-fn session(site: &Site, runtime: &Runtime, credentials: Credentials) -> Session {
+fn session(site: &TestCluster, runtime: &Runtime, credentials: Credentials) -> Session {
     let connector = Connector::default().with_credentials(credentials);
     runtime.block_on(connector.session(&address(&site.pod("demo-0"), 7400), 1)).expect("a Session")
 }
 
 /// Puts new keys at a steady pace until `is_over`. Returns their number.
-fn write(site: &Site, runtime: &Runtime, session: &Session, folder: &Path, is_over: &AtomicBool) -> u32 {
+fn write(site: &TestCluster, runtime: &Runtime, session: &Session, folder: &Path, is_over: &AtomicBool) -> u32 {
     let (mut pace, mut puts) = (runtime.block_on(async { tokio::time::interval(PUT_EVERY) }), 0);
     while !is_over.load(Ordering::Relaxed) {
         runtime.block_on(pace.tick());
@@ -271,7 +271,7 @@ fn status(pod: &Value, runtime: &Runtime, credentials: Credentials) -> Result<Se
 }
 
 /// Succeeds if a foreign client that dials `host` and trusts `ca` accepts the client port of every node.
-fn shows(site: &Site, runtime: &Runtime, host: &'static str, ca: &str) -> Result<(), String> {
+fn shows(site: &TestCluster, runtime: &Runtime, host: &'static str, ca: &str) -> Result<(), String> {
     let builder = rustls::ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions();
     let mut config = builder.unwrap().with_root_certificates(tls::roots(ca)?).with_no_client_auth();
     config.alpn_protocols = vec![tls::ALPN.to_vec()];

@@ -8,14 +8,14 @@ use crate::kube::{eventually, items, kubectl, run};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::say;
-use crate::site::{PATIENCE, Site, image};
+use crate::site::{PATIENCE, TestCluster, image};
 
-fn apply(site: &Site, size: &str, spec: &str) {
+fn apply(site: &TestCluster, size: &str, spec: &str) {
     site.apply_with_storage(&image(), &format!("{{size: {size}, className: csi}}"), spec);
 }
 
 pub fn restored(_: &Operator) {
-    let site = Site::new("csi-backup");
+    let site = TestCluster::new("csi-backup");
     apply(&site, "1Gi", "");
     site.ready(PATIENCE);
     Load::run_for(&site, "before", 5, "--bucket before");
@@ -27,7 +27,7 @@ pub fn restored(_: &Operator) {
     let ready = snapshots.iter().filter(|snapshot| snapshot["status"]["readyToUse"] == true);
     assert_eq!(ready.count(), 3, "{snapshots:?}");
 
-    let copy = Site { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
+    let copy = TestCluster { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
     apply(&copy, "1Gi", "restoreFrom: monday");
     say(format!("restored in {:.1} s", copy.ready(PATIENCE).as_secs_f64()));
     load.finish().must_not_fail("a backup and its restore must not disturb the original");
@@ -40,7 +40,7 @@ pub fn restored(_: &Operator) {
 }
 
 pub fn grown(_: &Operator) {
-    let site = Site::new("csi-growth");
+    let site = TestCluster::new("csi-growth");
     apply(&site, "1Gi", "");
     site.ready(PATIENCE);
     let (load, pods) = (Load::start(&site, "load"), site.uids());
@@ -61,7 +61,7 @@ pub fn grown(_: &Operator) {
 }
 
 /// The size of each node's file system, as `df` prints it.
-fn file_systems(site: &Site) -> [String; 3] {
+fn file_systems(site: &TestCluster) -> [String; 3] {
     [0, 1, 2].map(|ordinal| {
         let volume = site.volume(ordinal);
         let directory = volume["spec"]["csi"]["volumeAttributes"]["directory"].as_str().expect("a directory");

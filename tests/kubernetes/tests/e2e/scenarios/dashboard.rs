@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 use super::plugin::{ANNOTATION, command, plugin};
 use crate::kube::eventually;
 use crate::report;
-use crate::site::{PATIENCE, Site};
+use crate::site::{PATIENCE, TestCluster};
 
 const NODES: [&str; 3] = ["demo-0", "demo-1", "demo-2"];
 
 /// Starts the dashboard, and waits until it shows all nodes.
-pub fn serve(site: &Site) -> Serving {
+pub fn serve(site: &TestCluster) -> Serving {
     let serving = Serving::start(&mut command(site, &["dashboard"]));
     shows_serving(&serving.page, NODES.len());
     serving
@@ -29,7 +29,7 @@ pub fn shows_serving(page: &Page, count: usize) {
 }
 
 /// Checks that the page needs the consent of the namespace, which must still be missing.
-pub fn refused(site: &Site, page: &Page) {
+pub fn refused(site: &TestCluster, page: &Page) {
     let delay = json!({"fault": {"kind": "delay", "between": ["demo-0", "demo-1"], "ms": 5}, "seconds": 600});
     let outcome = page.call("apply", &delay);
     assert!(outcome["problem"].to_string().contains("chaos.driftkv.io/allowed"), "{outcome}");
@@ -37,7 +37,7 @@ pub fn refused(site: &Site, page: &Page) {
 }
 
 /// Checks that the page reaches demo-1 again, after its pod was replaced.
-pub fn followed(site: &Site, page: &Page, key: &str) {
+pub fn followed(site: &TestCluster, page: &Page, key: &str) {
     eventually("the page shows the new pod", PATIENCE, || {
         let nodes = page.nodes_have("state", &json!(NODES.map(|_| "serving")))?;
         if nodes[1]["boot"].as_u64() > Some(1) { Ok(()) } else { Err(nodes[1].to_string()) }
@@ -55,7 +55,7 @@ pub fn followed(site: &Site, page: &Page, key: &str) {
 }
 
 /// Has a browser apply and heal a fault, and checks that the KVCluster's status shows both.
-pub fn visited(site: &Site, page: &Page) {
+pub fn visited(site: &TestCluster, page: &Page) {
     if std::env::var_os("E2E_BROWSER").is_none() {
         return report::skip("the dashboard was not opened, because that needs Chromium and micromamba");
     }

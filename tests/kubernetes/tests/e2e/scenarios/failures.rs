@@ -9,7 +9,7 @@ use crate::kube::{condition, eventually, get, kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::{skip, wanted};
-use crate::site::{PATIENCE, Site, name};
+use crate::site::{PATIENCE, TestCluster, name};
 
 const AGAIN: Duration = Duration::from_secs(15);
 
@@ -18,7 +18,7 @@ const AGAIN: Duration = Duration::from_secs(15);
 const KILL: &str = "--grace-period=1";
 
 /// Waits until another pod than `uid` has the name `pod` and is Ready. Returns how long that took.
-fn replaced(site: &Site, pod: &str, uid: &str) -> Duration {
+fn replaced(site: &TestCluster, pod: &str, uid: &str) -> Duration {
     let (_, took) = eventually(&format!("{pod} is Ready again"), PATIENCE, || {
         let pods = site.pods();
         let found = pods.iter().find(|candidate| name(candidate) == pod).ok_or("there is no such pod")?;
@@ -30,7 +30,7 @@ fn replaced(site: &Site, pod: &str, uid: &str) -> Duration {
 }
 
 pub fn killed_pod(_: &Operator) {
-    let site = Site::with_cluster("kill");
+    let site = TestCluster::with_cluster("kill");
     let load = Load::start(&site, "load");
     let (pod, uid) = site.uids()[1].clone();
     kubectl(&["delete", "pod", &pod, "-n", &site.namespace, KILL, "--wait=false"]);
@@ -41,7 +41,7 @@ pub fn killed_pod(_: &Operator) {
 }
 
 pub fn all_killed(_: &Operator) {
-    let site = Site::with_cluster("kill-all");
+    let site = TestCluster::with_cluster("kill-all");
     let ring = site.ring();
     let load = Load::start(&site, "load");
     load.warm_up();
@@ -62,7 +62,7 @@ pub fn all_killed(_: &Operator) {
 
 /// Drains the machine of the first pod. `meanwhile` gets the name and the UID of that pod, and runs
 /// before the machine takes pods again.
-fn drain(site: &Site, meanwhile: impl FnOnce(&str, &str) + UnwindSafe) {
+fn drain(site: &TestCluster, meanwhile: impl FnOnce(&str, &str) + UnwindSafe) {
     let pod = site.pods()[0].clone();
     let (host, uid) = (pod["spec"]["nodeName"].as_str().unwrap(), pod["metadata"]["uid"].as_str().unwrap());
     // The machine also runs the operator and the load. Drain only the pods of this cluster.
@@ -76,7 +76,7 @@ fn drain(site: &Site, meanwhile: impl FnOnce(&str, &str) + UnwindSafe) {
 }
 
 pub fn drained_with_volume(_: &Operator) {
-    let site = Site::with_cluster("drain");
+    let site = TestCluster::with_cluster("drain");
     let machine = || site.pods()[0]["spec"]["nodeName"].clone();
     if !site.volume(0)["spec"]["nodeAffinity"].to_string().contains("kubernetes.io/hostname") {
         skip("the default StorageClass does not bind volumes to a machine");
@@ -99,7 +99,7 @@ pub fn drained_with_volume(_: &Operator) {
 }
 
 pub fn drained_and_moved(_: &Operator) {
-    let Some(site) = Site::with_roaming_cluster("move") else { return };
+    let Some(site) = TestCluster::with_roaming_cluster("move") else { return };
     let (load, began) = (Load::start(&site, "load"), Instant::now());
     drain(&site, |pod, uid| {
         replaced(&site, pod, uid);
@@ -119,7 +119,7 @@ pub fn drained_and_moved(_: &Operator) {
 }
 
 /// The zone of the machine on which the pod of `node` runs.
-fn zone_of(site: &Site, node: &Value) -> Value {
+fn zone_of(site: &TestCluster, node: &Value) -> Value {
     let pod = get(&["pod", node["name"].as_str().unwrap(), "-n", &site.namespace]);
     let machine = pod.and_then(|pod| get(&["node", pod["spec"]["nodeName"].as_str()?]));
     machine.map_or(Value::Null, |machine| machine["metadata"]["labels"]["topology.kubernetes.io/zone"].clone())

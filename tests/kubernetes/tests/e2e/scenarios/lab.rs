@@ -14,7 +14,7 @@ use super::consents::allow;
 use crate::kube::{self, Said, eventually, get, list};
 use crate::operator::Operator;
 use crate::report::say;
-use crate::site::{PATIENCE, Site, image};
+use crate::site::{PATIENCE, TestCluster, image};
 
 const EXPERIMENT: &str = "\
 name: cut
@@ -42,7 +42,7 @@ fn experiment(home: &Path, name: &str, cluster: &str, length: &str) -> PathBuf {
     path
 }
 
-fn command(site: &Site, file: &Path, out: &Path, flags: &[&str]) -> Command {
+fn command(site: &TestCluster, file: &Path, out: &Path, flags: &[&str]) -> Command {
     let mut command = Command::new(program("driftkv"));
     command
         .args(["lab", "run"])
@@ -54,14 +54,14 @@ fn command(site: &Site, file: &Path, out: &Path, flags: &[&str]) -> Command {
     command
 }
 
-fn run(site: &Site, file: &Path, out: &Path, flags: &[&str]) -> (i32, Said) {
+fn run(site: &TestCluster, file: &Path, out: &Path, flags: &[&str]) -> (i32, Said) {
     let (code, said) = kube::run_command(&mut command(site, file, out, flags), "");
     println!("{}{}", said.error, said.out);
     (code, said)
 }
 
 /// Waits until no object of a run is left. `clusters`: how many clusters existed before.
-fn nothing_left(site: &Site, clusters: usize) {
+fn nothing_left(site: &TestCluster, clusters: usize) {
     eventually("nothing of the run is left", PATIENCE, || {
         let of_runs = "app.kubernetes.io/managed-by=driftkv-lab";
         let kinds = "jobs,pods,configmaps,serviceaccounts,roles,rolebindings,kvclusters";
@@ -81,7 +81,7 @@ fn faults(out: &Path) -> Vec<Value> {
 }
 
 pub fn experiments(_: &Operator) {
-    let (site, home) = (Site::new("lab"), TempDir::new().unwrap());
+    let (site, home) = (TestCluster::new("lab"), TempDir::new().unwrap());
     allow(&site);
     made(&site, home.path());
     stopped(&site, home.path(), "lab", &fields(), &[]);
@@ -98,7 +98,7 @@ pub fn experiments(_: &Operator) {
 }
 
 /// Runs an experiment on the existing cluster `demo`, whose `spec.security` is `security`.
-pub fn on_a_secured_cluster(site: &Site, security: &str) {
+pub fn on_a_secured_cluster(site: &TestCluster, security: &str) {
     let home = TempDir::new().unwrap();
     let file = experiment(home.path(), "demo", &format!("{{security: {security}}}"), "3s");
     let (code, said) = run(site, &file, &home.path().join("closed"), &["--cluster", "demo"]);
@@ -113,7 +113,7 @@ fn fields() -> String {
     )
 }
 
-fn made(site: &Site, home: &Path) {
+fn made(site: &TestCluster, home: &Path) {
     let (file, out) = (experiment(home, "lab", &fields(), "6s"), home.join("made"));
     let (code, said) = run(site, &file, &out, &[]);
     assert_eq!(code, 0, "{said:?}");
@@ -140,7 +140,7 @@ fn made(site: &Site, home: &Path) {
 }
 
 /// Interrupts a run with SIGINT while a cut of the cluster `name` is active.
-fn stopped(site: &Site, home: &Path, name: &str, fields: &str, flags: &[&str]) {
+fn stopped(site: &TestCluster, home: &Path, name: &str, fields: &str, flags: &[&str]) {
     let (file, out) = (experiment(home, name, fields, "60s"), home.join(format!("stopped-{name}")));
     let child = command(site, &file, &out, flags).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     eventually("the cut is under way", PATIENCE, || {
@@ -155,7 +155,7 @@ fn stopped(site: &Site, home: &Path, name: &str, fields: &str, flags: &[&str]) {
     assert!(!error.contains("may go on"), "what it injected is ended: {error}");
 }
 
-fn there(site: &Site, home: &Path) {
+fn there(site: &TestCluster, home: &Path) {
     let (file, out) = (experiment(home, "demo", "{replicationFactor: 3}", "5s"), home.join("there"));
     let (code, said) = run(site, &file, &out, &["--cluster", "demo"]);
     assert_eq!(code, 0, "{said:?}");
@@ -167,7 +167,7 @@ fn there(site: &Site, home: &Path) {
 
 /// Checks that a run refuses fields that the existing cluster does not have, a cluster that does
 /// not exist, and a namespace without consent.
-fn refused(site: &Site, home: &Path) {
+fn refused(site: &TestCluster, home: &Path) {
     let other = experiment(home, "demo", "{readQuorum: 1}", "2s");
     let (code, said) = run(site, &other, &home.join("other"), &["--cluster", "demo"]);
     assert!(code == 64 && said.error.contains("readQuorum is to be 1, and the KVCluster has 2"), "{code} {said:?}");

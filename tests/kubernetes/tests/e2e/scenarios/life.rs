@@ -10,7 +10,7 @@ use crate::kube::{counted, eventually, get, kubectl, list};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::{self, wanted};
-use crate::site::{PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, TestCluster, image, name};
 
 const READY: Duration = Duration::from_secs(20);
 const GONE: Duration = Duration::from_secs(60);
@@ -18,7 +18,7 @@ const REVERTED: Duration = Duration::from_secs(10);
 const PASSES: u64 = 100;
 
 pub fn apply_to_ready(_: &Operator) {
-    let site = Site::new("ready");
+    let site = TestCluster::new("ready");
     site.apply(&image(), "");
     wanted("apply to Ready", site.ready(PATIENCE), READY);
     let status = site.seen()["status"].clone();
@@ -31,8 +31,8 @@ pub fn apply_to_ready(_: &Operator) {
 }
 
 pub fn two_clusters(_: &Operator) {
-    let one = Site::with_cluster("two");
-    let two = Site { cluster: "other".to_owned(), namespace: one.namespace.clone(), replicas: 3 };
+    let one = TestCluster::with_cluster("two");
+    let two = TestCluster { cluster: "other".to_owned(), namespace: one.namespace.clone(), replicas: 3 };
     two.apply(&image(), "");
     two.ready(PATIENCE);
     let uids = two.uids();
@@ -47,7 +47,7 @@ pub fn two_clusters(_: &Operator) {
 }
 
 /// The version of every object of the cluster, except pods and endpoints, which others write.
-fn versions(site: &Site) -> BTreeMap<String, String> {
+fn versions(site: &TestCluster) -> BTreeMap<String, String> {
     let label = format!("driftkv.io/cluster={}", site.cluster);
     let kinds = "statefulsets,services,configmaps,serviceaccounts,networkpolicies,poddisruptionbudgets";
     let objects = list(&[kinds, "-n", &site.namespace, "-l", &label]);
@@ -64,7 +64,7 @@ fn applies() -> u64 {
 }
 
 pub fn settled(operator: &Operator) {
-    let site = Site::with_cluster("settled");
+    let site = TestCluster::with_cluster("settled");
     site.alone();
     // Wait until two looks agree. The operator may still write after the cluster became Ready.
     let look = || (versions(&site), applies());
@@ -91,7 +91,7 @@ pub fn settled(operator: &Operator) {
 }
 
 pub fn drift(_: &Operator) {
-    let site = Site::with_cluster("drift");
+    let site = TestCluster::with_cluster("drift");
     let namespace = site.namespace.as_str();
     kubectl(&["scale", "statefulset", &site.cluster, "-n", namespace, "--replicas=2"]);
     kubectl(&["delete", "pdb", &site.cluster, "-n", namespace]);
@@ -118,7 +118,7 @@ pub fn drift(_: &Operator) {
 }
 
 pub fn delete_and_reapply(_: &Operator) {
-    let site = Site::with_cluster("again");
+    let site = TestCluster::with_cluster("again");
     Load::run_for(&site, "before", 5, "");
     let ring = site.ring();
     assert!(!ring.1.is_empty() && ring.1.iter().all(Value::is_string), "{ring:?}");
@@ -138,7 +138,7 @@ pub fn delete_and_reapply(_: &Operator) {
 }
 
 pub fn deleted_without_operator(operator: &Operator) {
-    let site = Site::with_cluster("orphan");
+    let site = TestCluster::with_cluster("orphan");
     operator.scale(0);
     kubectl(&["delete", "kvcluster", &site.cluster, "-n", &site.namespace, "--timeout=60s"]);
     let (_, took) = eventually("everything but the data is gone", PATIENCE, || {
@@ -154,7 +154,7 @@ pub fn deleted_without_operator(operator: &Operator) {
 
 /// The pods have no owner at that moment. The command in docs/operator.md removes them.
 pub fn deleted_without_stateful_set(operator: &Operator) {
-    let site = Site::with_cluster("ownerless");
+    let site = TestCluster::with_cluster("ownerless");
     let delete = |words: &[&str]| kubectl(&[&["delete", "-n", &site.namespace, "--timeout=3m"], words].concat());
     // The moment is too short to hit, so the StatefulSet is deleted here as the operator would delete it.
     operator.scale(0);
@@ -168,6 +168,6 @@ pub fn deleted_without_stateful_set(operator: &Operator) {
 }
 
 pub fn namespace_deleted(_: &Operator) {
-    let site = Site::with_cluster("gone");
+    let site = TestCluster::with_cluster("gone");
     wanted("a namespace with a cluster is gone", site.gone(), GONE);
 }

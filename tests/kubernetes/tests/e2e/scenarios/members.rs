@@ -9,17 +9,17 @@ use crate::kube::{condition, eventually, kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::{say, wanted};
-use crate::site::{PATIENCE, Site};
+use crate::site::{PATIENCE, TestCluster};
 
 /// How long a change of members should take, with the little data of a test.
 const CHANGE: Duration = Duration::from_secs(45);
 
-fn scale(site: &Site, replicas: u32) {
+fn scale(site: &TestCluster, replicas: u32) {
     kubectl(&["scale", "kvcluster", &site.cluster, "-n", &site.namespace, &format!("--replicas={replicas}")]);
 }
 
 /// Scales, and waits until so many nodes share all copies. Returns how long that took.
-fn scaled(site: &Site, replicas: u32) -> Duration {
+fn scaled(site: &TestCluster, replicas: u32) -> Duration {
     scale(site, replicas);
     let (_, took) = eventually(&format!("{replicas} nodes share the partitions"), PATIENCE, || {
         site.ready(PATIENCE);
@@ -32,7 +32,7 @@ fn scaled(site: &Site, replicas: u32) -> Duration {
 }
 
 pub fn scaling(_: &Operator) {
-    let site = Site::with_cluster("scale");
+    let site = TestCluster::with_cluster("scale");
     let founders = site.uids();
     let before = Load::start_with(&site, "before", "--bucket before");
     before.warm_up();
@@ -65,7 +65,7 @@ pub fn scaling(_: &Operator) {
 }
 
 /// Runs `commands`, and waits until another incarnation has all data of the node.
-fn replaced(site: &Site, ordinal: usize, commands: &str) -> Duration {
+fn replaced(site: &TestCluster, ordinal: usize, commands: &str) -> Duration {
     let (old, began) = (site.ring().1[ordinal].clone(), Instant::now());
     for command in commands.split(" && ") {
         kubectl(&command.split(' ').skip(1).collect::<Vec<_>>());
@@ -80,7 +80,7 @@ fn replaced(site: &Site, ordinal: usize, commands: &str) -> Duration {
 
 /// Two of three volumes are lost in turn, so most reads in the end rest on copies.
 pub fn lost_volumes(_: &Operator) {
-    let site = Site::with_cluster("lost");
+    let site = TestCluster::with_cluster("lost");
     let (load, namespace) = (Load::start(&site, "load"), &site.namespace);
     load.warm_up();
     for ordinal in [1, 2] {
@@ -96,7 +96,7 @@ pub fn lost_volumes(_: &Operator) {
 
 /// The machine of a bound volume cannot be changed, so this scenario binds one that was not bound.
 pub fn lost_machine(_: &Operator) {
-    let Some(site) = Site::with_roaming_cluster("machine") else { return };
+    let Some(site) = TestCluster::with_roaming_cluster("machine") else { return };
     let load = Load::start(&site, "load");
     let commands = lose_machine(&site, &site.volume(2));
     wanted("a machine gone with its volume, the node replaced", replaced(&site, 2, &commands), CHANGE);
@@ -105,7 +105,7 @@ pub fn lost_machine(_: &Operator) {
 }
 
 /// Makes the volume of demo-2 a local one of a machine that is gone. Returns what the status advises.
-fn lose_machine(site: &Site, volume: &Value) -> String {
+fn lose_machine(site: &TestCluster, volume: &Value) -> String {
     let term = json!({"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["gone"]}]});
     let patch = json!({"spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}});
     kubectl(&["patch", "pv", &crate::site::name(volume), "-p", &patch.to_string()]);

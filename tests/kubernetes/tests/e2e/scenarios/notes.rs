@@ -3,11 +3,11 @@
 
 use crate::kube::{helm, kubectl, run};
 use crate::operator::{HOME, Operator, RELEASE};
-use crate::site::{PATIENCE, Site};
+use crate::site::{PATIENCE, TestCluster};
 
 pub fn pasted(_: &Operator) {
     // The example makes the namespace itself.
-    let site = Site { namespace: "e2e-notes".to_owned(), cluster: "demo".to_owned(), replicas: 3 };
+    let site = TestCluster { namespace: "e2e-notes".to_owned(), cluster: "demo".to_owned(), replicas: 3 };
     kubectl(&["delete", "namespace", &site.namespace, "--ignore-not-found", "--timeout=2m"]);
     let notes = helm(&["get", "notes", RELEASE, "-n", HOME]);
     let example = notes.split("\n\n").find(|paragraph| paragraph.contains("kind: KVCluster")).expect("an example");

@@ -16,7 +16,7 @@ use crate::kube::{self, Said, apply, kubectl};
 use crate::operator::Operator;
 use crate::probe::token;
 use crate::report::{self, wanted};
-use crate::site::{PATIENCE, Site, image};
+use crate::site::{PATIENCE, TestCluster, image};
 
 /// A value and a key that are stored, and must not appear in reports.
 const VALUE: &str = "e2e-value-that-nobody-may-see";
@@ -26,7 +26,7 @@ const SOON: Duration = Duration::from_secs(5);
 const DELAY: &str = "for: 6s\nfaults:\n- {kind: delay, from: '*', to: '*', mean: 5ms}\n";
 
 /// kubectl with the plugin and its completion on the PATH.
-pub fn command(site: &Site, words: &[&str]) -> Command {
+pub fn command(site: &TestCluster, words: &[&str]) -> Command {
     let plugins = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging/krew");
     let old = std::env::var("PATH").unwrap_or_default();
     let mut command = Command::new("kubectl");
@@ -37,26 +37,26 @@ pub fn command(site: &Site, words: &[&str]) -> Command {
 }
 
 /// Runs the plugin with `input`, whether or not it succeeds. Returns its exit code.
-pub fn plugin_with(site: &Site, words: &[&str], input: &str) -> (i32, Said) {
+pub fn plugin_with(site: &TestCluster, words: &[&str], input: &str) -> (i32, Said) {
     let (code, said) = kube::run_command(&mut command(site, words), input);
     assert!(!said.out.contains('\x1b') && !said.error.contains('\x1b'), "colours without a terminal: {said:?}");
     (code, said)
 }
 
 /// Runs the plugin, which must succeed. Returns what it printed.
-pub fn plugin(site: &Site, words: &[&str]) -> String {
+pub fn plugin(site: &TestCluster, words: &[&str]) -> String {
     let (code, said) = plugin_with(site, words, "");
     assert_eq!(code, 0, "kubectl driftkv {}: {}", words.join(" "), said.error);
     said.out
 }
 
 /// Runs the plugin with `-o json`.
-fn json(site: &Site, words: &[&str]) -> Value {
+fn json(site: &TestCluster, words: &[&str]) -> Value {
     serde_json::from_str(&plugin(site, &[words, &["-o", "json"]].concat())).expect("JSON of kubectl driftkv")
 }
 
 pub fn plugin_commands(_: &Operator) {
-    let site = Site::new("plugin");
+    let site = TestCluster::new("plugin");
     site.apply(&image(), "allowFaults: true");
     site.ready(PATIENCE);
     status(&site);
@@ -75,7 +75,7 @@ pub fn plugin_commands(_: &Operator) {
     site.end();
 }
 
-fn status(site: &Site) {
+fn status(site: &TestCluster) {
     let began = Instant::now();
     let text = plugin(site, &["status"]);
     wanted("kubectl driftkv status", began.elapsed(), SOON);
@@ -105,7 +105,7 @@ fn status(site: &Site) {
     assert!(words.1.out.starts_with("status\t"), "kubectl completes: {words:?}");
 }
 
-fn ends_with_its_reader(site: &Site) {
+fn ends_with_its_reader(site: &TestCluster) {
     let mut watch = command(site, &["status", "--watch=200ms"]).stdout(Stdio::piped()).spawn().expect("kubectl");
     BufReader::new(watch.stdout.take().unwrap()).read_line(&mut String::new()).expect("a first line");
     let look = || watch.try_wait().expect("a child").ok_or_else(|| "it still runs".to_owned());
@@ -113,13 +113,13 @@ fn ends_with_its_reader(site: &Site) {
     assert!(status.success(), "{status}");
 }
 
-fn path_of(site: &Site) -> String {
+fn path_of(site: &TestCluster) -> String {
     let command = command(site, &[]);
     let path = command.get_envs().find(|(name, _)| *name == "PATH").and_then(|(_, value)| value);
     path.expect("a PATH").to_string_lossy().into_owned()
 }
 
-fn data(site: &Site) {
+fn data(site: &TestCluster) {
     let context = plugin(site, &["put", KEY, VALUE]);
     assert_eq!(plugin(site, &["get", KEY]), VALUE, "a value into a pipe is as it is");
     let ring = json(site, &["ring", KEY]);
@@ -135,7 +135,7 @@ fn data(site: &Site) {
 }
 
 /// Changes the layout, and reads what has changed.
-fn layout(site: &Site) {
+fn layout(site: &TestCluster) {
     let text = plugin(site, &["layout", "show"]);
     println!("{text}");
     assert!(text.contains("layout 1\n") && text.contains("demo-0  zone-"), "{text}");
@@ -149,7 +149,7 @@ fn layout(site: &Site) {
 }
 
 /// Checks that a bad experiment is refused and never written into the annotation.
-fn bad_texts(site: &Site) {
+fn bad_texts(site: &TestCluster) {
     let nothing = || site.seen()["metadata"]["annotations"][ANNOTATION] == Value::Null;
     for (text, place) in [
         ("for: 5s\nfaults:\n- {kind: explode, node: demo-0}\n", "stdin:3:"),
@@ -174,7 +174,7 @@ fn bad_texts(site: &Site) {
     );
 }
 
-fn experiments(site: &Site) {
+fn experiments(site: &TestCluster) {
     allow(site);
     let began = Instant::now();
     let (code, said) = plugin_with(site, &["chaos", "apply", "-f", "-", "--id", "slow"], DELAY);
@@ -206,7 +206,7 @@ fn experiments(site: &Site) {
     assert!(plugin(site, &["chaos", "clear"]).contains("none is under way"));
 }
 
-fn logs(site: &Site) {
+fn logs(site: &TestCluster) {
     let text = plugin(site, &["logs", "--tail", "1000"]);
     for node in ["demo-0", "demo-1", "demo-2"] {
         assert!(text.lines().any(|line| line.contains(&format!("  {node}  INFO "))), "{node} says nothing");
@@ -227,7 +227,7 @@ fn logs(site: &Site) {
 }
 
 /// Checks that `logs -f` follows a pod that is replaced.
-fn followed(site: &Site) {
+fn followed(site: &TestCluster) {
     let mut follow = command(site, &["logs", "-f", "--tail=1", "-o", "json"]);
     let mut is_deleted = false;
     let mut before = Vec::new();
@@ -275,7 +275,7 @@ fn first_lines(command: &mut Command, mut is_enough: impl FnMut(&[String]) -> bo
 }
 
 /// Writes a report and unpacks it. Returns the path and the content of each part.
-pub fn report_of(site: &Site, flags: &[&str]) -> Vec<(String, String)> {
+pub fn report_of(site: &TestCluster, flags: &[&str]) -> Vec<(String, String)> {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("report.tar.gz").display().to_string();
     let message = plugin(site, &[&["report", "--file", &file], flags].concat());
@@ -309,7 +309,7 @@ pub fn part<'a>(parts: &'a [(String, String)], name: &str) -> &'a str {
     )
 }
 
-fn bundle(site: &Site) {
+fn bundle(site: &TestCluster) {
     // A person may have put the token here. The report must leave it out.
     let secret = token(site);
     kubectl(&["annotate", "service", "demo", "-n", &site.namespace, &format!("of/somebody={secret}")]);
@@ -342,7 +342,7 @@ fn bundle(site: &Site) {
     report::say(format!("report: {} parts, {} KiB, no token, key or value in them", parts.len(), size / 1024));
 }
 
-fn nothing_secret(site: &Site, parts: &[(String, String)]) {
+fn nothing_secret(site: &TestCluster, parts: &[(String, String)]) {
     for secret in [token(site).as_str(), VALUE, KEY] {
         let found = parts.iter().filter(|(_, text)| text.contains(secret)).map(|(path, _)| path).collect::<Vec<_>>();
         assert!(found.is_empty(), "{secret} is in {found:?}");
@@ -350,7 +350,7 @@ fn nothing_secret(site: &Site, parts: &[(String, String)]) {
 }
 
 /// A user with few rights gets what they may see. The report names what is missing.
-fn bundle_with_few_rights(site: &Site) {
+fn bundle_with_few_rights(site: &TestCluster) {
     let namespace = &site.namespace;
     apply(
         namespace,

@@ -4,12 +4,12 @@ use super::changes::{BROKEN, without_image};
 use super::plugin::plugin;
 use crate::kube::{condition, eventually};
 use crate::operator::Operator;
-use crate::site::{PATIENCE, Site, image};
+use crate::site::{PATIENCE, TestCluster, image};
 
 const SPEC: &str = "defaultTtl: 1s\nreapAfter: 2s";
 
 pub fn blocked_and_removed(_: &Operator) {
-    let site = Site::new("reaping");
+    let site = TestCluster::new("reaping");
     site.apply(&image(), SPEC);
     site.ready(PATIENCE);
     site.apply(BROKEN, SPEC);

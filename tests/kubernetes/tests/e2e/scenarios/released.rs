@@ -12,7 +12,7 @@ use crate::kube::{apply, eventually, helm, kubectl, list, try_kubectl};
 use crate::load::Load;
 use crate::operator::{self, HOME, Operator, RELEASE};
 use crate::report::say;
-use crate::site::{PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, TestCluster, image, name};
 
 /// The version that the programs of the release report.
 const RELEASED: &str = "0.3.0";
@@ -30,7 +30,7 @@ pub fn upgrade(operator: &Operator) {
     let chart = folder().expect("E2E_RELEASED").join("source/charts/driftkv").display().to_string();
     operator.uninstall();
     helm(&["install", RELEASE, &chart, "-n", HOME, "--take-ownership", "--wait"]);
-    let site = Site::new("released");
+    let site = TestCluster::new("released");
     apply(&site.namespace, CLUSTER);
     run_by(&site, RELEASED);
     let copies = backup::back_up(&site, &directories(&site));
@@ -57,7 +57,7 @@ pub fn upgrade(operator: &Operator) {
 }
 
 /// Has a schedule make one backup, whose snapshots are empty. Returns its name.
-fn scheduled_backup(site: &Site) -> String {
+fn scheduled_backup(site: &TestCluster) -> String {
     let patch =
         |object: &str, patch: &str| try_kubectl(&["patch", object, "-n", &site.namespace, "--type=merge", "-p", patch]);
     assert!(patch("kvcluster/demo", r#"{"spec": {"backups": {"schedule": "@yearly"}}}"#).is_ok);
@@ -71,12 +71,12 @@ fn scheduled_backup(site: &Site) -> String {
     backup
 }
 
-fn directories(site: &Site) -> [String; 3] {
+fn directories(site: &TestCluster) -> [String; 3] {
     backup::directories(site).expect("these scenarios run on a cluster of their own")
 }
 
 /// Runs this operator with the rights and the CRD of the released chart. It must update the nodes.
-fn change_only_the_image(site: &Site, chart: &str) {
+fn change_only_the_image(site: &TestCluster, chart: &str) {
     let (ring, image) = (site.ring(), image());
     let (repository, tag) = image.rsplit_once(':').expect("E2E_IMAGE has a tag");
     let values = format!("image.repository={repository},image.tag={tag}");
@@ -90,7 +90,7 @@ fn change_only_the_image(site: &Site, chart: &str) {
 }
 
 /// Follows the manual: each pod that the old release cannot start loses its claim.
-fn go_back(site: &Site) {
+fn go_back(site: &TestCluster) {
     let (load, namespace) = (Load::start_with(site, "back", "--bucket back"), &site.namespace);
     load.warm_up();
     helm(&["rollback", RELEASE, "-n", HOME, "--wait"]);
@@ -116,7 +116,7 @@ fn go_back(site: &Site) {
 }
 
 /// Waits until the cluster is Ready, and all nodes report `version`.
-fn run_by(site: &Site, version: &str) {
+fn run_by(site: &TestCluster, version: &str) {
     eventually(&format!("all nodes run {version}"), PATIENCE, || {
         let nodes = site.seen()["status"]["nodes"].as_array().cloned().unwrap_or_default();
         let is_done = nodes.len() == 3 && nodes.iter().all(|node| node["version"] == version);

@@ -8,29 +8,29 @@ use crate::kube::{apply, eventually, get, kubectl, list, try_kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::say;
-use crate::site::{PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, TestCluster, image, name};
 
-fn serving(namespace: &str, storage: &str) -> Site {
-    let site = Site::new(namespace);
+fn serving(namespace: &str, storage: &str) -> TestCluster {
+    let site = TestCluster::new(namespace);
     site.apply_with_storage(&image(), &format!("{{size: 1Gi, className: csi, {storage}}}"), "");
     site.ready(PATIENCE);
     site
 }
 
-fn change(site: &Site, spec: &Value) {
+fn change(site: &TestCluster, spec: &Value) {
     let patch = json!({"spec": spec}).to_string();
     kubectl(&["patch", "kvcluster", &site.cluster, "-n", &site.namespace, "--type=merge", "-p", &patch]);
 }
 
-fn command(site: &Site, words: &str) -> String {
+fn command(site: &TestCluster, words: &str) -> String {
     plugin(site, &format!("{words} -c {} --timeout 3m", site.cluster).split(' ').collect::<Vec<_>>())
 }
 
-fn copy_of(site: &Site) -> Site {
-    Site { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 }
+fn copy_of(site: &TestCluster) -> TestCluster {
+    TestCluster { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 }
 }
 
-fn await_names(site: &Site, kind: &str, is_it: impl Fn(&[String]) -> bool) -> Vec<String> {
+fn await_names(site: &TestCluster, kind: &str, is_it: impl Fn(&[String]) -> bool) -> Vec<String> {
     let look = || {
         let names: Vec<String> = list(&[kind, "-n", &site.namespace]).iter().map(name).collect();
         if is_it(&names) { Ok(names) } else { Err(format!("{names:?}")) }
@@ -126,7 +126,7 @@ pub fn after_the_namespace(_: &Operator) {
     assert!(!may("patch", &["kvbackups", "--subresource=status"]));
     site.gone();
     for namespace in ["csi-elsewhere", "csi-retained"] {
-        let copy = Site::new(namespace);
+        let copy = TestCluster::new(namespace);
         say(command(&copy, &format!("restore monday --from-namespace {}", site.namespace)));
         assert!(plugin(&copy, &["get", "greeting"]).contains("hello"));
         copy.gone();

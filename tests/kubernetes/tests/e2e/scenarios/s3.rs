@@ -11,7 +11,7 @@ use crate::kube::{apply, condition, eventually, items, kubectl, look, run_comman
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::{say, skip};
-use crate::site::{PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, TestCluster, image, name};
 
 const EXPORT: &str = include_str!("../../../../../examples/kubernetes/export-to-s3.yaml");
 const IMPORT: &str = include_str!("../../../../../examples/kubernetes/import-from-s3.yaml");
@@ -22,7 +22,7 @@ pub fn exported_and_imported(_: &Operator) {
     let Ok(endpoint) = std::env::var("E2E_S3") else { return skip("only the project's own cluster has an S3 server") };
     let store = Store { endpoint };
     store.rclone(&["mkdir", ":s3:backups"]);
-    let [site, copy] = ["s3-original", "s3-copy"].map(Site::new);
+    let [site, copy] = ["s3-original", "s3-copy"].map(TestCluster::new);
     for site in [&site, &copy] {
         site.apply(&image(), "security: {mode: Required}");
         store.give_secret(site);
@@ -55,7 +55,7 @@ pub fn exported_and_imported(_: &Operator) {
     copy.end();
 }
 
-fn an_empty_cluster_is_not_uploaded(site: &Site, store: &Store) {
+fn an_empty_cluster_is_not_uploaded(site: &TestCluster, store: &Store) {
     kubectl(&["create", "job", "--from=cronjob/demo-export", "empty", "-n", &site.namespace]);
     let said = failed(site, "empty", "check");
     assert!(said.contains("no key"), "{said}");
@@ -63,7 +63,7 @@ fn an_empty_cluster_is_not_uploaded(site: &Site, store: &Store) {
 }
 
 /// Slows an upload down, and ends it halfway.
-fn a_cut_upload_leaves_nothing(site: &Site) {
+fn a_cut_upload_leaves_nothing(site: &TestCluster) {
     let words = ["create", "job", "--from=cronjob/demo-export", "cut", "--dry-run=client", "-o", "json", "-n"];
     let mut job: Value = serde_json::from_str(&kubectl(&[&words[..], &[&site.namespace]].concat())).expect("a Job");
     let arguments = job["spec"]["template"]["spec"]["containers"][0]["args"].as_array_mut().expect("arguments");
@@ -76,7 +76,7 @@ fn a_cut_upload_leaves_nothing(site: &Site) {
     delete(site, "cut");
 }
 
-fn a_cut_file_is_refused(copy: &Site, store: &Store, export: &str) {
+fn a_cut_file_is_refused(copy: &TestCluster, store: &Store, export: &str) {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("cut.jsonl.gz").display().to_string();
     store.rclone(&["copyto", &format!("{FOLDER}/{export}"), &file]);
@@ -97,12 +97,12 @@ pub fn with_our_images(example: &str) -> String {
     example.split(' ').map(ours).collect::<Vec<_>>().join(" ")
 }
 
-fn start_import(site: &Site, export: &str) {
+fn start_import(site: &TestCluster, export: &str) {
     apply(&site.namespace, &with_our_images(IMPORT).replace("NAME.jsonl.gz", export));
 }
 
 /// Imports an export, and returns the last line that the import printed.
-fn import(site: &Site, export: &str) -> String {
+fn import(site: &TestCluster, export: &str) -> String {
     start_import(site, export);
     completed(site, "demo-import");
     let said = log(site, "demo-import", "import");
@@ -111,16 +111,16 @@ fn import(site: &Site, export: &str) -> String {
 }
 
 /// All keys and values of a cluster.
-fn content(site: &Site) -> String {
+fn content(site: &TestCluster) -> String {
     plugin(site, &["export"])
 }
 
-fn pods(site: &Site, job: &str) -> Vec<Value> {
+fn pods(site: &TestCluster, job: &str) -> Vec<Value> {
     items(&format!("/api/v1/namespaces/{}/pods?labelSelector=batch.kubernetes.io/job-name%3D{job}", site.namespace))
 }
 
 /// Waits until a Job has succeeded at its first attempt. Returns the name of its pod.
-pub fn completed(site: &Site, job: &str) -> String {
+pub fn completed(site: &TestCluster, job: &str) -> String {
     eventually(&format!("the Job {job} is complete"), PATIENCE, || {
         let seen = look(&format!("/apis/batch/v1/namespaces/{}/jobs/{job}", site.namespace)).unwrap_or_default();
         if seen["status"]["failed"].is_number() {
@@ -133,7 +133,7 @@ pub fn completed(site: &Site, job: &str) -> String {
 }
 
 /// Waits until an attempt of a Job has failed, and deletes the Job. Returns the log of `container`.
-fn failed(site: &Site, job: &str, container: &str) -> String {
+fn failed(site: &TestCluster, job: &str, container: &str) -> String {
     let (pod, _) = eventually(&format!("an attempt of the Job {job} has failed"), PATIENCE, || {
         let pods = pods(site, job);
         assert!(pods.iter().all(|pod| pod["status"]["phase"] != "Succeeded"), "the Job {job} has succeeded");
@@ -144,12 +144,12 @@ fn failed(site: &Site, job: &str, container: &str) -> String {
     said
 }
 
-fn log(site: &Site, job: &str, container: &str) -> String {
+fn log(site: &TestCluster, job: &str, container: &str) -> String {
     kubectl(&["logs", &format!("job/{job}"), "-c", container, "-n", &site.namespace])
 }
 
 /// Deletes a Job, and waits until its pods are gone.
-fn delete(site: &Site, job: &str) {
+fn delete(site: &TestCluster, job: &str) {
     kubectl(&["delete", "job", job, "-n", &site.namespace]);
     eventually(&format!("the pods of the Job {job} are gone"), PATIENCE, || match pods(site, job).len() {
         0 => Ok(()),
@@ -172,7 +172,7 @@ impl Store {
         ]
     }
 
-    fn give_secret(&self, site: &Site) {
+    fn give_secret(&self, site: &TestCluster) {
         let literals = self.settings().map(|(name, value)| format!("--from-literal={name}={value}"));
         let words = ["create", "secret", "generic", "s3", "-n", &site.namespace];
         kubectl(&[words.as_slice(), &literals.each_ref().map(String::as_str)].concat());

@@ -8,20 +8,21 @@ use crate::kube::{eventually, items, kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::say;
-use crate::site::{PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, TestCluster, image, name};
 
 const STORAGE: &str = "{size: 1Gi, className: csi}";
 
 pub fn two_clusters(_: &Operator) {
-    let site = Site::new("csi-schedule");
-    let other = Site { namespace: site.namespace.clone(), cluster: "other".to_owned(), replicas: 3 };
+    let site = TestCluster::new("csi-schedule");
+    let other = TestCluster { namespace: site.namespace.clone(), cluster: "other".to_owned(), replicas: 3 };
     let both = [&site, &other];
     both.iter().for_each(|site| site.apply_with_storage(&image(), STORAGE, ""));
     for site in both {
         site.ready(PATIENCE);
     }
     Load::run_for(&site, "before", 5, "--bucket before");
-    let (pods, loads) = (both.map(Site::uids), both.map(|site| Load::start(site, &format!("load-{}", site.cluster))));
+    let (pods, loads) =
+        (both.map(TestCluster::uids), both.map(|site| Load::start(site, &format!("load-{}", site.cluster))));
     both.iter()
         .for_each(|site| site.apply_with_storage(&image(), STORAGE, "backups: {schedule: '* * * * *', keep: 1}"));
     for site in both {
@@ -34,7 +35,7 @@ pub fn two_clusters(_: &Operator) {
     say(kubectl(&["get", "kvbackups", "-n", &site.namespace]));
 
     let restore = |backup: &str, namespace: &str, flags: &[&str]| {
-        let copy = Site::new(namespace);
+        let copy = TestCluster::new(namespace);
         say(plugin(
             &copy,
             &[&["restore", backup, "--from-namespace", &site.namespace, "--timeout", "3m"], flags].concat(),
@@ -53,18 +54,18 @@ pub fn two_clusters(_: &Operator) {
     for load in loads {
         load.finish().must_not_fail("backups and restores must not disturb the originals");
     }
-    assert_eq!(both.map(Site::uids), pods, "no pod is replaced");
+    assert_eq!(both.map(TestCluster::uids), pods, "no pod is replaced");
     site.gone();
 }
 
-fn backups(site: &Site) -> Vec<Value> {
+fn backups(site: &TestCluster) -> Vec<Value> {
     let mut all = items(&format!("/apis/driftkv.io/v1alpha1/namespaces/{}/kvbackups", site.namespace));
     all.retain(|backup| backup["spec"]["cluster"] == site.cluster.as_str());
     all
 }
 
 /// Waits until the cluster has one backup, which is complete and not `earlier`, and no snapshots but those of it.
-fn only_backup(site: &Site, earlier: &str) -> String {
+fn only_backup(site: &TestCluster, earlier: &str) -> String {
     let query = format!("volumesnapshots?labelSelector=driftkv.io/cluster%3D{}", site.cluster);
     let look = || {
         let snapshots = items(&format!("/apis/snapshot.storage.k8s.io/v1/namespaces/{}/{query}", site.namespace));

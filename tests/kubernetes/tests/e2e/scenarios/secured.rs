@@ -12,7 +12,7 @@ use crate::kube::{apply, eventually, kubectl, try_kubectl};
 use crate::operator::{HOME, Operator};
 use crate::pod::Terminal;
 use crate::report::say;
-use crate::site::{PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, TestCluster, image, name};
 use crate::{anonymous, secrets};
 
 const APPLICATION: &str = include_str!("../../../../../examples/kubernetes/application.yaml");
@@ -20,7 +20,7 @@ const LOAD: &str = include_str!("../../../../../examples/kubernetes/load.yaml");
 const SECURITY: &str = "{users: [{name: app, write: [carts, lab], read: [catalog]}]}";
 
 pub fn used(_: &Operator) {
-    let site = Site::new("closed");
+    let site = TestCluster::new("closed");
     allow(&site);
     site.apply(&image(), &format!("allowFaults: true\nsecurity: {SECURITY}"));
     // Pods that are applied together with their cluster wait for its Secret.
@@ -42,7 +42,7 @@ pub fn used(_: &Operator) {
     site.end();
 }
 
-fn administrator(site: &Site) {
+fn administrator(site: &TestCluster) {
     let run = |words: &str| plugin(site, &words.split(' ').collect::<Vec<_>>());
     let status = run("status");
     println!("{status}");
@@ -67,7 +67,7 @@ fn administrator(site: &Site) {
 }
 
 /// The pod of the example has nothing but the Secret of its user.
-fn application(site: &Site) {
+fn application(site: &TestCluster) {
     kubectl(&["rollout", "status", "deployment/shop", "-n", &site.namespace, "--timeout=3m"]);
     let shop = Terminal::of_running(site, "deployment/shop");
     for (words, printed) in
@@ -89,7 +89,7 @@ fn application(site: &Site) {
 }
 
 /// The NetworkPolicy lets this pod through, and it even has the admin token, but no CA.
-fn clear_text(site: &Site) {
+fn clear_text(site: &TestCluster) {
     let terminal = Terminal::of_laboratory(site);
     for words in ["get -b wages ada", "put -b wages ada 0", "ring"] {
         eventually(&format!("`{words}` is told to use TLS"), PATIENCE, || {
@@ -100,14 +100,14 @@ fn clear_text(site: &Site) {
     }
 }
 
-fn anonymous(site: &Site) {
+fn anonymous(site: &TestCluster) {
     let (pod, ca) = (site.pod("demo-0"), &secrets::read(site, "admin")["ca.crt"]);
     let calls = anonymous::gets_only_health_and_metrics(pod["status"]["podIP"].as_str().expect("an address"), ca);
     say(format!("{} calls without a token refused", tokio::runtime::Runtime::new().unwrap().block_on(calls)));
 }
 
 /// A person who may read only the Secret of one user.
-fn developer(site: &Site) {
+fn developer(site: &TestCluster) {
     let rules = json!([
         {"apiGroups": ["driftkv.io"], "resources": ["kvclusters"], "verbs": ["get", "list"]},
         {"apiGroups": [""], "resources": ["pods", "pods/portforward"], "verbs": ["get", "list", "create"]},
@@ -130,7 +130,7 @@ fn developer(site: &Site) {
     assert!(code == 0 && said.out.contains("not learned") && said.out.contains("demo-2  serving"), "{said:?}");
 }
 
-fn restored(site: &Site, directories: &[String; 3]) {
+fn restored(site: &TestCluster, directories: &[String; 3]) {
     backup::know_snapshots();
     plugin(site, &["backup", "monday", "--no-wait"]);
     let copies = [0, 1, 2].map(|ordinal| backup::take(site, ordinal, &directories[ordinal as usize]));
@@ -146,7 +146,7 @@ fn restored(site: &Site, directories: &[String; 3]) {
         serde_saphyr::from_str(&plugin(site, &["restore", "monday", "-c", "copy", "--print"])).unwrap();
     object["spec"]["storage"]["className"] = json!(backup::played_class());
     apply(&site.namespace, &object.to_string());
-    let copy = Site { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
+    let copy = TestCluster { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
     (0..).zip(&copies).for_each(|(ordinal, directory)| backup::provide(&copy, ordinal, directory));
     copy.ready(PATIENCE);
     secrets::secured(&copy);
@@ -154,7 +154,7 @@ fn restored(site: &Site, directories: &[String; 3]) {
     assert!(secrets::all(&copy).is_disjoint(&secrets::all(site)), "the copy has keys of its own");
 }
 
-fn nothing_secret(site: &Site) {
+fn nothing_secret(site: &TestCluster) {
     let (secrets, namespace) = (secrets::all(site), site.namespace.as_str());
     let everything = "kvclusters,kvbackups,events,statefulsets,pods,configmaps,services,jobs";
     let mut parts = vec![("the objects".to_owned(), kubectl(&["get", everything, "-n", namespace, "-o", "json"]))];
@@ -177,7 +177,7 @@ fn nothing_secret(site: &Site) {
 }
 
 /// The whole logs of the nodes and of the operators, by their pods.
-pub fn logs(site: &Site) -> Vec<(String, String)> {
+pub fn logs(site: &TestCluster) -> Vec<(String, String)> {
     let nodes = site.pods().iter().map(|pod| (site.namespace.as_str(), name(pod))).collect::<Vec<_>>();
     let operators = Operator.pods().into_iter().map(|pod| (HOME, pod));
     let log = |(namespace, pod): (&str, String)| {

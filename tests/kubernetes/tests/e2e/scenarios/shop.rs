@@ -15,7 +15,7 @@ use super::consents::{allow, annotate, remove, says};
 use crate::kube::{apply, counted, eventually, items, kubectl};
 use crate::operator::Operator;
 use crate::report::{say, skip};
-use crate::site::{PATIENCE, Site, image, name, next_image};
+use crate::site::{PATIENCE, TestCluster, image, name, next_image};
 
 const CLUSTER: &str = include_str!("../../../../../examples/cart/kubernetes/cluster.yaml");
 const SHOP: &str = include_str!("../../../../../examples/cart/kubernetes/shop.yaml");
@@ -50,7 +50,7 @@ pub fn shopping(_: &Operator) {
     let Ok(shop_image) = std::env::var("E2E_IMAGE_CART") else {
         return skip("E2E_IMAGE_CART names no image that was built from examples/cart/Dockerfile");
     };
-    let site = Site::new("shop");
+    let site = TestCluster::new("shop");
     allow(&site);
     apply_cluster(&site, &image());
     apply(&site.namespace, &SHOP.replace("image: cart:1", &format!("image: {shop_image}")));
@@ -71,18 +71,18 @@ pub fn shopping(_: &Operator) {
     site.end();
 }
 
-fn apply_cluster(site: &Site, image: &str) {
+fn apply_cluster(site: &TestCluster, image: &str) {
     let mut cluster: Value = serde_saphyr::from_str(CLUSTER).unwrap();
     cluster["spec"]["image"] = json!(image);
     cluster["spec"]["allowFaults"] = json!(true);
     apply(&site.namespace, &cluster.to_string());
 }
 
-fn shop_is_rolled_out(site: &Site) {
+fn shop_is_rolled_out(site: &TestCluster) {
     kubectl(&["rollout", "status", "deployment/cart", "-n", &site.namespace, "--timeout=3m"]);
 }
 
-fn certificates_name_the_nodes(site: &Site) {
+fn certificates_name_the_nodes(site: &TestCluster) {
     let exec = ["exec", "deployment/cart", "-n", &site.namespace, "--", "python3", "-c", VERIFY_HOSTS];
     let endpoints = site.endpoints();
     kubectl(&exec.into_iter().chain(endpoints.iter().map(String::as_str)).collect::<Vec<_>>());
@@ -105,7 +105,7 @@ fn cut(shop: &Shop) {
 }
 
 struct Shop<'a> {
-    site: &'a Site,
+    site: &'a TestCluster,
     /// How often the shop has confirmed a product for a cart.
     clicks: Mutex<BTreeMap<(usize, &'static str), u64>>,
     failures: Mutex<Vec<String>>,

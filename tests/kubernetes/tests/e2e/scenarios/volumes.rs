@@ -6,16 +6,16 @@ use crate::kube::{apply, eventually, kubectl, list, look};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::say;
-use crate::site::{PATIENCE, Site, name};
+use crate::site::{PATIENCE, TestCluster, name};
 
 const DEAD: &str = "e2e-dead";
 
-fn change(site: &Site, patch: Value) {
+fn change(site: &TestCluster, patch: Value) {
     kubectl(&["patch", "kvcluster", &site.cluster, "-n", &site.namespace, "--type=merge", "-p", &patch.to_string()]);
 }
 
 pub fn asleep_and_woken(_: &Operator) {
-    let site = Site::with_cluster("sleep");
+    let site = TestCluster::with_cluster("sleep");
     let ring = site.ring();
     Load::run_for(&site, "before", 3, "");
     change(&site, json!({"spec": {"asleep": true, "storage": {"deleteWhenScaled": true}}}));
@@ -32,7 +32,7 @@ pub fn asleep_and_woken(_: &Operator) {
 }
 
 pub fn moved_to_another_class(_: &Operator) {
-    let Some(site) = Site::with_roaming_cluster("class") else { return };
+    let Some(site) = TestCluster::with_roaming_cluster("class") else { return };
     let is_default =
         |class: &Value| class["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] == "true";
     let class =
