@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{await_refusal, degraded, follow, of, run_until, settle, until};
+use crate::storage::{await_refusal, degraded, of, run_advice, run_until, settle, until};
 use crate::{driver, members};
 
 const LONG_AGO: &str = "2026-01-01T00:00:00Z";
@@ -115,7 +115,7 @@ async fn stalled_growth(plane: &Plane, client: &Client) {
         of::<PersistentVolumeClaim>(&site).patch_status("data-demo-1", &PatchParams::default(), &patch).await.unwrap();
         words = reports(&site, "OtherVolumes", part).await;
     }
-    follow(plane, &words);
+    run_advice(plane, &words);
     run_until(&site, "all pods were restarted", |_| site.nodes.deletions().len() == 3).await;
     site.has_driver = true;
     settle(&site).await;

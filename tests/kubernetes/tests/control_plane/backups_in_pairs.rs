@@ -14,7 +14,7 @@ use crate::classes::{self, CLASSES};
 use crate::driver::{self, snapshots};
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{degraded, follow, of, run_until, settle, until};
+use crate::storage::{degraded, of, run_advice, run_until, settle, until};
 use crate::wire::Fault;
 
 const FINALIZER: &str = "snapshot.storage.kubernetes.io/pvc-as-source-protection";
@@ -73,7 +73,7 @@ async fn before_a_move(plane: &Plane, client: &Client) {
     site.change(json!({"metadata": {"annotations": {"driftkv.io/replace-volumes": CLASSES[1]}}})).await;
     for advice in ["delete volumesnapshots theirs", "patch pvc data-demo-2", "finalizers=example.org/cleanup"] {
         run_until(&site, advice, |status| status.conditions.iter().any(|it| it.message.contains(advice))).await;
-        follow(plane, &said(&site, "Progressing").await);
+        run_advice(plane, &said(&site, "Progressing").await);
     }
     assert_eq!(site.nodes.deletions(), [""; 0]);
     pass(&site).await;

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{degraded, follow, of, run_until, settle};
+use crate::storage::{degraded, of, run_advice, run_until, settle};
 use crate::wire::Fault;
 
 /// The classes whose claims get PersistentVolumes.
@@ -31,7 +31,7 @@ pub async fn all(plane: &Plane) -> String {
         let is_offered = |words: &str| words.ends_with(&offer);
         let status =
             run_until(&site, "a move is offered", |it| degraded(it, "OtherVolumes").is_some_and(is_offered)).await;
-        follow(plane, degraded(&status, "OtherVolumes").unwrap());
+        run_advice(plane, degraded(&status, "OtherVolumes").unwrap());
         let fired = site.stumble(fault).await;
         for (verb, path) in [
             ("PATCH", "/persistentvolumes/demo-2"),

@@ -13,7 +13,7 @@ use crate::driver;
 use crate::members::{lose_volume, site};
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{await_refusal, degraded, follow, of, run_until, settle, uids, until};
+use crate::storage::{await_refusal, degraded, of, run_advice, run_until, settle, uids, until};
 
 /// Tries all of it. Panics if something is wrong.
 pub async fn all(plane: &Plane) -> String {
@@ -90,7 +90,7 @@ async fn a_policy_refuses_the_successor(plane: &Plane, client: &Client) {
         object("ValidatingAdmissionPolicyBinding", json!({"policyName": "small", "validationActions": ["Deny"]}));
     let list = json!({"apiVersion": "v1", "kind": "List", "items": [policy, binding]});
     let file = plane.write("policy.json", &list.to_string());
-    follow(plane, &format!("kubectl apply -f {}", file.display()));
+    run_advice(plane, &format!("kubectl apply -f {}", file.display()));
     let first = set(&site).await;
     let metadata = ObjectMeta { name: Some("copy".to_owned()), ..ObjectMeta::default() };
     let (copy, dry) = (StatefulSet { metadata, ..first.clone() }, PostParams { dry_run: true, field_manager: None });
@@ -101,7 +101,7 @@ async fn a_policy_refuses_the_successor(plane: &Plane, client: &Client) {
     run_until(&site, "the policy is quoted", is_named).await;
     let now = set(&site).await;
     assert_eq!((now.uid(), now.metadata.deletion_timestamp), (first.uid(), None));
-    follow(plane, &format!("kubectl delete -f {}", file.display()));
+    run_advice(plane, &format!("kubectl delete -f {}", file.display()));
 }
 
 async fn corrects_a_claim(client: &Client, namespace: &str, claim: Value) {
@@ -117,7 +117,7 @@ async fn corrects_a_claim(client: &Client, namespace: &str, claim: Value) {
 async fn grows_without_a_restart(plane: &Plane, client: &Client) {
     let mut site = site(client, "restarted").await;
     site.has_driver = true;
-    follow(plane, "kubectl -n restarted rollout restart statefulset/demo");
+    run_advice(plane, "kubectl -n restarted rollout restart statefulset/demo");
     settle(&site).await;
     assert_eq!(site.nodes.deletions().len(), 3);
     let pods = uids(&site).await;

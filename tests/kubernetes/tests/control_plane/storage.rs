@@ -80,7 +80,7 @@ pub async fn await_refusal(is_refused: impl AsyncFn() -> bool) {
 }
 
 /// Runs the last kubectl command of a message.
-pub fn follow(plane: &Plane, words: &str) {
+pub fn run_advice(plane: &Plane, words: &str) {
     let (_, command) = words.rsplit_once("kubectl ").unwrap_or_else(|| panic!("no advice: {words}"));
     let output = plane.kubectl().args(command.replace('\'', "").split(' ')).output().expect("kubectl");
     assert!(output.status.success(), "{command}: {output:?}");
@@ -189,7 +189,7 @@ async fn corrects_a_class(plane: &Plane, client: &Client) -> TestCluster {
     let is_told = |status: &KVClusterStatus| degraded(status, "OtherVolumes").is_some();
     let status = until(&site, &operator, "claims are in the way", is_told).await;
     let words = degraded(&status, "OtherVolumes").unwrap();
-    follow(plane, words);
+    run_advice(plane, words);
     settle(&site).await;
     let claims = of::<PersistentVolumeClaim>(&site).list(&ListParams::default()).await.expect("the claims").items;
     let classes: Vec<String> =

@@ -21,7 +21,7 @@ use crate::driver;
 use crate::nodes::security::{access, reaches, verify};
 use crate::plane::Plane;
 use crate::site::{Ended, IMAGES, TestCluster};
-use crate::storage::{degraded, follow, of, run_until, settle, uids};
+use crate::storage::{degraded, of, run_advice, run_until, settle, uids};
 use crate::wire::Fault;
 
 /// The number of the call in each pass that reads the keys, after the KVCluster and the admin token.
@@ -307,7 +307,7 @@ async fn restored(plane: &Plane, client: &Client) {
     let words = degraded(&status, "SecurityOutdated").unwrap();
     assert!(words.contains("token 2 of shop, the user report"), "{words}");
     assert_eq!(secrets(&site).await["keys"], newest["keys"]);
-    follow(plane, words);
+    run_advice(plane, words);
     becomes(&site, "False/SecurityOutdated").await;
     assert!(secured(&pass(&site).await).1.contains("Only 3 or more replaces it"));
     change(&site, json!({"caGeneration": 3})).await;
