@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{await_refusal, degraded, of, run_advice, run_until, settle, until};
+use crate::storage::{api_of, await_refusal, degraded, run_advice, run_until, settle, until};
 use crate::{driver, members};
 
 const LONG_AGO: &str = "2026-01-01T00:00:00Z";
@@ -35,19 +35,19 @@ async fn reports(site: &TestCluster, reason: &str, part: &str) -> String {
 async fn exceed_a_quota(site: &TestCluster) {
     let hard = json!({"requests.storage": "40Gi"});
     let quota = serde_json::from_value(json!({"metadata": {"name": "disks"}, "spec": {"hard": hard}})).unwrap();
-    of::<ResourceQuota>(site).create(&PostParams::default(), &quota).await.expect("a quota");
+    api_of::<ResourceQuota>(site).create(&PostParams::default(), &quota).await.expect("a quota");
     count(site, json!({"hard": hard, "used": {"requests.storage": "30Gi"}})).await;
     let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "50Gi"}}});
     let claim = serde_json::from_value(json!({"metadata": {"name": "probe"}, "spec": spec})).unwrap();
     let dry = PostParams { dry_run: true, field_manager: None };
-    await_refusal(async || of::<PersistentVolumeClaim>(site).create(&dry, &claim).await.is_err()).await;
+    await_refusal(async || api_of::<PersistentVolumeClaim>(site).create(&dry, &claim).await.is_err()).await;
     site.change(json!({"spec": {"storage": {"size": "50Gi"}}})).await;
 }
 
 /// Writes the status of the quota, as a controller would that does not run here.
 async fn count(site: &TestCluster, status: Value) {
     let patch = Patch::Merge(json!({"status": status}));
-    of::<ResourceQuota>(site).patch_status("disks", &PatchParams::default(), &patch).await.expect("a quota");
+    api_of::<ResourceQuota>(site).patch_status("disks", &PatchParams::default(), &patch).await.expect("a quota");
 }
 
 async fn quota(client: &Client) {
@@ -90,11 +90,11 @@ async fn pods(client: &Client) {
         let status =
             json!({"status": {"phase": "Pending", "conditions": [unready], "initContainerStatuses": containers}});
         let pod =
-            of::<Pod>(&site).patch_status("demo-2", &PatchParams::default(), &Patch::Merge(status)).await.unwrap();
+            api_of::<Pod>(&site).patch_status("demo-2", &PatchParams::default(), &Patch::Merge(status)).await.unwrap();
         let about = json!({"kind": "Pod", "namespace": site.namespace, "name": "demo-2", "uid": pod.uid()});
         let event = json!({"metadata": {"name": pod.uid()}, "involvedObject": about, "reason": "FailedMount",
             "message": "secret \"keys\" not found"});
-        of::<Event>(&site).create(&PostParams::default(), &serde_json::from_value(event).unwrap()).await.unwrap();
+        api_of::<Event>(&site).create(&PostParams::default(), &serde_json::from_value(event).unwrap()).await.unwrap();
         reports(&site, "NodeStuck", cause).await;
         site.change(json!({"spec": {"templates": null}})).await;
         until(&site, &site.operator(None), "demo-2 is replaced", |status| status.nodes[2].state == "ending").await;
@@ -112,7 +112,10 @@ async fn stalled_growth(plane: &Plane, client: &Client) {
         let condition =
             json!({"type": kind, "status": "True", "message": "the pool is full", "lastTransitionTime": LONG_AGO});
         let patch = Patch::Merge(json!({"status": {"conditions": [condition]}}));
-        of::<PersistentVolumeClaim>(&site).patch_status("data-demo-1", &PatchParams::default(), &patch).await.unwrap();
+        api_of::<PersistentVolumeClaim>(&site)
+            .patch_status("data-demo-1", &PatchParams::default(), &patch)
+            .await
+            .unwrap();
         words = reports(&site, "OtherVolumes", part).await;
     }
     run_advice(plane, &words);

@@ -14,7 +14,7 @@ use crate::driver::{self, snapshots};
 use crate::plane::Plane;
 use crate::share::Share;
 use crate::site::{IMAGES, Journey, TestCluster};
-use crate::storage::{of, run_until, settle, uids};
+use crate::storage::{api_of, run_until, settle, uids};
 use crate::wire::{Call, Fault};
 
 /// Tries all of it. Panics if something is wrong.
@@ -46,27 +46,27 @@ pub fn plugin(plane: &Plane, site: &TestCluster, words: &str) -> (i32, String) {
 pub async fn ask(site: &TestCluster, name: &str, cluster: &str, is_scheduled: bool) {
     let mut backup = KVBackup::new(name, KVBackupSpec { cluster: cluster.to_owned() });
     backup.labels_mut().insert(LABEL_SCHEDULED.to_owned(), is_scheduled.to_string());
-    of::<KVBackup>(site).create(&PostParams::default(), &backup).await.expect("a KVBackup");
+    api_of::<KVBackup>(site).create(&PostParams::default(), &backup).await.expect("a KVBackup");
     if is_scheduled {
         let scheduled = json!({"type": "Scheduled", "status": "True", "reason": "BackupScheduled", "message": "",
             "lastTransitionTime": "2020-01-01T00:00:00Z"});
         let patch = Patch::Merge(json!({"status": {"conditions": [scheduled]}}));
-        of::<KVBackup>(site).patch_status(name, &PatchParams::default(), &patch).await.expect("a status");
+        api_of::<KVBackup>(site).patch_status(name, &PatchParams::default(), &patch).await.expect("a status");
     }
 }
 
 pub async fn status(site: &TestCluster, name: &str) -> KVBackupStatus {
-    of::<KVBackup>(site).get(name).await.expect("the KVBackup").status.expect("a status, at least the default")
+    api_of::<KVBackup>(site).get(name).await.expect("the KVBackup").status.expect("a status, at least the default")
 }
 
 pub async fn look_alone(site: &TestCluster, name: &str) -> KVBackupStatus {
-    let backup = of::<KVBackup>(site).get(name).await.expect("the KVBackup");
+    let backup = api_of::<KVBackup>(site).get(name).await.expect("the KVBackup");
     alone::look(Arc::new(backup), site.operator(None).context).await.expect("a look");
     status(site, name).await
 }
 
 pub async fn names(site: &TestCluster) -> (Vec<String>, Vec<String>) {
-    let backups = of::<KVBackup>(site).list(&ListParams::default()).await.expect("the KVBackups");
+    let backups = api_of::<KVBackup>(site).list(&ListParams::default()).await.expect("the KVBackups");
     let copies = snapshots(site).list(&ListParams::default()).await.expect("the snapshots");
     (backups.iter().map(ResourceExt::name_any).collect(), copies.iter().map(ResourceExt::name_any).collect())
 }
@@ -111,7 +111,7 @@ async fn deleted(client: &Client) {
     let site = site(client, "deleted-backup").await;
     ask(&site, "a", "demo", false).await;
     run_until(&site, "the nodes are under a hold", |_| site.nodes.census() == (3, 3)).await;
-    of::<KVBackup>(&site).delete("a", &DeleteParams::default()).await.expect("no KVBackup");
+    api_of::<KVBackup>(&site).delete("a", &DeleteParams::default()).await.expect("no KVBackup");
     run_until(&site, "the hold has ended", |_| site.nodes.census() == (3, 0)).await;
     ask(&site, "b", "demo", false).await;
     settle(&site).await;
@@ -176,7 +176,7 @@ async fn schedule(client: &Client) {
     settle(&site).await;
     assert_eq!(names(&site).await.0.len(), 3, "a backup that lacks a snapshot replaces none");
     let of_other_data = Patch::Merge(json!({"status": {"clusterId": "00"}}));
-    of::<KVBackup>(&site).patch_status("x", &PatchParams::default(), &of_other_data).await.expect("a status");
+    api_of::<KVBackup>(&site).patch_status("x", &PatchParams::default(), &of_other_data).await.expect("a status");
     ask(&site, "y", "demo", true).await;
     settle(&site).await;
     let (backups, copies) = names(&site).await;
@@ -184,7 +184,7 @@ async fn schedule(client: &Client) {
     assert_eq!(copies.join(" "), "by-hand-0 by-hand-1 by-hand-2 x-0 x-2 y-0 y-1 y-2");
 
     let of_earlier_cluster = Patch::Merge(json!({"status": {"endedAt": "2020-01-01T00:00:00Z"}}));
-    of::<KVBackup>(&site).patch_status("y", &PatchParams::default(), &of_earlier_cluster).await.expect("a status");
+    api_of::<KVBackup>(&site).patch_status("y", &PatchParams::default(), &of_earlier_cluster).await.expect("a status");
     ask(&site, "z", "demo", true).await;
     settle(&site).await;
     assert_eq!(names(&site).await.0.join(" "), "by-hand x y z");
@@ -230,7 +230,7 @@ async fn fail_calls(client: &Client, namespace: &str, has_older: bool) -> usize 
             ask(&site, &format!("s{count:03}"), "demo", true).await;
         } else {
             let (how, all) = (DeleteParams::default(), ListParams::default());
-            of::<KVBackup>(&site).delete_collection(&how, &all).await.expect("no backups");
+            api_of::<KVBackup>(&site).delete_collection(&how, &all).await.expect("no backups");
             snapshots(&site).delete_collection(&how, &all).await.expect("no snapshots");
         }
     }

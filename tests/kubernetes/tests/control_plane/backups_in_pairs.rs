@@ -14,7 +14,7 @@ use crate::classes::{self, CLASSES};
 use crate::driver::{self, snapshots};
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{degraded, of, run_advice, run_until, settle, until};
+use crate::storage::{api_of, degraded, run_advice, run_until, settle, until};
 use crate::wire::Fault;
 
 const FINALIZER: &str = "snapshot.storage.kubernetes.io/pvc-as-source-protection";
@@ -36,11 +36,11 @@ async fn pass(site: &TestCluster) -> KVClusterStatus {
 }
 
 async fn delete(site: &TestCluster, backup: &str) {
-    of::<KVBackup>(site).delete(backup, &DeleteParams::default()).await.expect("no KVBackup");
+    api_of::<KVBackup>(site).delete(backup, &DeleteParams::default()).await.expect("no KVBackup");
 }
 
 async fn patch_backup(site: &TestCluster, backup: &str, patch: Value) {
-    let (api, params) = (of::<KVBackup>(site), PatchParams::default());
+    let (api, params) = (api_of::<KVBackup>(site), PatchParams::default());
     api.patch(backup, &params, &Patch::Merge(&patch)).await.expect("a change");
     api.patch_status(backup, &params, &Patch::Merge(&patch)).await.expect("a status");
 }
@@ -67,7 +67,7 @@ async fn before_a_move(plane: &Plane, client: &Client) {
         .create(&PostParams::default(), &serde_json::from_value(foreign).unwrap())
         .await
         .expect("a snapshot");
-    let claims = of::<PersistentVolumeClaim>(&site);
+    let claims = api_of::<PersistentVolumeClaim>(&site);
     let patch = Patch::Strategic(json!({"metadata": {"finalizers": [FINALIZER, "example.org/cleanup"]}}));
     claims.patch("data-demo-2", &PatchParams::default(), &patch).await.expect("a finalizer");
     site.change(json!({"metadata": {"annotations": {"driftkv.io/replace-volumes": CLASSES[1]}}})).await;
@@ -89,9 +89,9 @@ async fn retention(client: &Client) {
     settle(&site).await;
     assert!(said(&site, "Scheduled").await.ends_with("T15:00:00Z."));
     let first = names(&site).await.0.remove(0);
-    let mut copied = of::<KVBackup>(&site).get(&first).await.expect("the KVBackup");
+    let mut copied = api_of::<KVBackup>(&site).get(&first).await.expect("the KVBackup");
     (copied.metadata.name, copied.metadata.resource_version) = (Some("demo-29990101-0000".to_owned()), None);
-    of::<KVBackup>(&site).create(&PostParams::default(), &copied).await.expect("a copy with label and signature");
+    api_of::<KVBackup>(&site).create(&PostParams::default(), &copied).await.expect("a copy with label and signature");
     settle(&site).await;
     assert_eq!(names(&site).await.0, [first.clone(), copied.name_any()]);
 
@@ -164,7 +164,7 @@ async fn name_again(client: &Client) {
         site.create_with(IMAGES[0], json!({"restoreFrom": "monday"})).await;
         run_until(site, "all nodes serve", |status| status.ready_replicas == 3).await;
         settle(site).await;
-        let set = of::<StatefulSet>(site).get("demo").await.expect("the StatefulSet");
+        let set = api_of::<StatefulSet>(site).get("demo").await.expect("the StatefulSet");
         let mut variables = set.spec.unwrap().template.spec.unwrap().containers.remove(0).env.unwrap().into_iter();
         variables.find(|it| it.name == "DRIFTKV_RESTORE").unwrap().value
     };
@@ -174,7 +174,7 @@ async fn name_again(client: &Client) {
         settle(&site).await;
         site.delete().await;
         site.machines.forget_all_but(None).await;
-        of::<PersistentVolumeClaim>(&site).delete_collection(&how, &all).await.expect("no claims");
+        api_of::<PersistentVolumeClaim>(&site).delete_collection(&how, &all).await.expect("no claims");
         values.push(restore(&mut site).await);
         delete(&site, "monday").await;
         snapshots(&site).delete_collection(&how, &all).await.expect("no snapshots");

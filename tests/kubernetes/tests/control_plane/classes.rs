@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{degraded, of, run_advice, run_until, settle};
+use crate::storage::{api_of, degraded, run_advice, run_until, settle};
 use crate::wire::Fault;
 
 /// The classes whose claims get PersistentVolumes.
@@ -84,7 +84,7 @@ async fn refuses(plane: &Plane, namespace: &str, copies: u32, class: &str, why: 
 }
 
 async fn classes(site: &TestCluster) -> Vec<String> {
-    let claims = of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims");
+    let claims = api_of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims");
     claims.into_iter().filter_map(|claim| claim.spec?.storage_class_name).collect()
 }
 

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::plane::Plane;
 use crate::site::TestCluster;
-use crate::storage::of;
+use crate::storage::api_of;
 
 /// The StorageClass whose volumes can grow.
 pub const CLASS: &str = "elastic";
@@ -33,7 +33,7 @@ pub fn snapshots(site: &TestCluster) -> Api<DynamicObject> {
 
 /// Does what claims and snapshots ask for. Returns whether there was anything.
 pub async fn step(site: &TestCluster) -> bool {
-    let (claims, params, mut moved) = (of::<PersistentVolumeClaim>(site), PatchParams::default(), false);
+    let (claims, params, mut moved) = (api_of::<PersistentVolumeClaim>(site), PatchParams::default(), false);
     for claim in claims.list(&ListParams::default()).await.expect("the claims") {
         let (name, claim) = (claim.name_any(), json!(claim));
         let (asked, has) = (&claim["spec"]["resources"]["requests"], &claim["status"]["capacity"]);

@@ -13,7 +13,7 @@ use crate::driver;
 use crate::members::{lose_volume, site};
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{await_refusal, degraded, of, run_advice, run_until, settle, uids, until};
+use crate::storage::{api_of, await_refusal, degraded, run_advice, run_until, settle, uids, until};
 
 /// Tries all of it. Panics if something is wrong.
 pub async fn all(plane: &Plane) -> String {
@@ -36,7 +36,7 @@ pub async fn all(plane: &Plane) -> String {
 }
 
 async fn set(site: &TestCluster) -> StatefulSet {
-    of::<StatefulSet>(site).get("demo").await.expect("the StatefulSet")
+    api_of::<StatefulSet>(site).get("demo").await.expect("the StatefulSet")
 }
 
 /// One change raises the size and spoils the template of the pods.
@@ -94,7 +94,7 @@ async fn a_policy_refuses_the_successor(plane: &Plane, client: &Client) {
     let first = set(&site).await;
     let metadata = ObjectMeta { name: Some("copy".to_owned()), ..ObjectMeta::default() };
     let (copy, dry) = (StatefulSet { metadata, ..first.clone() }, PostParams { dry_run: true, field_manager: None });
-    await_refusal(async || of::<StatefulSet>(&site).create(&dry, &copy).await.is_err()).await;
+    await_refusal(async || api_of::<StatefulSet>(&site).create(&dry, &copy).await.is_err()).await;
     site.change(json!({"spec": {"storage": {"size": "20Gi"}}})).await;
     let is_named =
         |status: &_| degraded(status, "ApplyRejected").is_some_and(|words| words.contains("no large claims"));
@@ -127,5 +127,5 @@ async fn grows_without_a_restart(plane: &Plane, client: &Client) {
         settle(&site).await;
         assert_eq!(uids(&site).await[..3], pods);
     }
-    assert_eq!(json!(of::<Service>(&site).get("demo").await.unwrap())["spec"]["ports"][0]["nodePort"], 30400);
+    assert_eq!(json!(api_of::<Service>(&site).get("demo").await.unwrap())["spec"]["ports"][0]["nodePort"], 30400);
 }

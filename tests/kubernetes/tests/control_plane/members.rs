@@ -15,7 +15,7 @@ use crate::driver;
 use crate::plane::Plane;
 use crate::share::Share;
 use crate::site::{IMAGES, Journey, TestCluster};
-use crate::storage::{of, settle, uids, until};
+use crate::storage::{api_of, settle, uids, until};
 use crate::wire::{Call, Fault};
 
 /// What happens to a cluster.
@@ -110,7 +110,7 @@ async fn attempt(site: &TestCluster, change: Change, serial: u32, armed: (usize,
 
 /// Gives demo-1 another claim and another pod.
 pub async fn lose_volume(site: &TestCluster) {
-    let (claims, name) = (of::<PersistentVolumeClaim>(site), "data-demo-1");
+    let (claims, name) = (api_of::<PersistentVolumeClaim>(site), "data-demo-1");
     let old = claims.get(name).await.expect("a claim");
     claims.delete(name, &DeleteParams::default()).await.expect("a deletion");
     let free = Patch::Merge(json!({"metadata": {"finalizers": Value::Null}}));
@@ -118,7 +118,7 @@ pub async fn lose_volume(site: &TestCluster) {
     let metadata = ObjectMeta { name: old.metadata.name, labels: old.metadata.labels, ..ObjectMeta::default() };
     let new = PersistentVolumeClaim { metadata, spec: old.spec, status: None };
     claims.create(&PostParams::default(), &new).await.expect("another claim");
-    of::<Pod>(site).delete("demo-1", &DeleteParams::default()).await.expect("no pod");
+    api_of::<Pod>(site).delete("demo-1", &DeleteParams::default()).await.expect("no pod");
     site.nodes.lose_volume("demo-1");
     site.machines.step().await;
 }
@@ -131,7 +131,7 @@ async fn deletes_claims_only_of_nodes_that_left(client: &Client) {
     }
     let since = std::time::Instant::now();
     loop {
-        let claims = of::<PersistentVolumeClaim>(&site).list(&ListParams::default()).await.expect("the claims");
+        let claims = api_of::<PersistentVolumeClaim>(&site).list(&ListParams::default()).await.expect("the claims");
         let names: Vec<String> = claims.iter().map(ResourceExt::name_any).collect();
         if names == [0, 1, 2, 5, 6].map(|ordinal| format!("data-demo-{ordinal}")) {
             break;

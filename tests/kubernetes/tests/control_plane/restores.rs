@@ -14,7 +14,7 @@ use crate::driver::{self, snapshots};
 use crate::plane::Plane;
 use crate::share::Share;
 use crate::site::{IMAGES, Journey, TestCluster};
-use crate::storage::{degraded, of, settle, until};
+use crate::storage::{api_of, degraded, settle, until};
 use crate::wire::Fault;
 
 /// How many restores with a fault run side by side.
@@ -53,7 +53,7 @@ async fn imported(
 
 /// The snapshot that each claim was made from, or `-`.
 async fn sources(site: &TestCluster) -> String {
-    let claims = of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims");
+    let claims = api_of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims");
     let source = |claim: PersistentVolumeClaim| claim.spec.unwrap().data_source.map_or("-".to_owned(), |it| it.name);
     claims.into_iter().map(source).collect::<Vec<_>>().join(" ")
 }

@@ -10,7 +10,7 @@ use driftkv_operator::crd::Phase;
 
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{of, settle, uids};
+use crate::storage::{api_of, settle, uids};
 use crate::wire::Fault;
 
 /// Tries it. Panics if something is wrong.
@@ -37,7 +37,7 @@ pub async fn all(plane: &Plane) -> String {
 /// The id of the cluster, the UIDs of its claims, and those that the status remembers.
 async fn identity(site: &TestCluster) -> Vec<Option<String>> {
     let status = site.get().await.unwrap().status.unwrap();
-    let claims = of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims");
+    let claims = api_of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims");
     let claims = claims.iter().filter(|claim| claim.owner_references().is_empty()).map(ResourceExt::uid);
     claims.chain(status.nodes.into_iter().map(|node| node.claim_uid)).chain([status.cluster_id]).collect()
 }

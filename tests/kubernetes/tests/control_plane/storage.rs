@@ -102,7 +102,7 @@ pub async fn settle(site: &TestCluster) {
 }
 
 /// The objects of one kind in the namespace of `site`.
-pub fn of<K>(site: &TestCluster) -> Api<K>
+pub fn api_of<K>(site: &TestCluster) -> Api<K>
 where
     K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope>,
     K::DynamicType: Default,
@@ -112,7 +112,7 @@ where
 
 /// How many volumes have the label of earlier versions, and how many there are.
 async fn labelled(site: &TestCluster) -> (usize, usize) {
-    let claims = of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims").items;
+    let claims = api_of::<PersistentVolumeClaim>(site).list(&ListParams::default()).await.expect("the claims").items;
     (claims.iter().filter(|claim| claim.labels().contains_key(LABEL)).count(), claims.len())
 }
 
@@ -139,9 +139,9 @@ async fn keeps_an_earlier_set(client: &Client) {
     // A person can have the StatefulSet made again without its pods.
     let pods = uids(&site).await;
     let orphan = DeleteParams { propagation_policy: Some(PropagationPolicy::Orphan), ..DeleteParams::default() };
-    of::<StatefulSet>(&site).delete("demo", &orphan).await.expect("a deletion");
+    api_of::<StatefulSet>(&site).delete("demo", &orphan).await.expect("a deletion");
     settle(&site).await;
-    let set = serde_json::to_value(of::<StatefulSet>(&site).get("demo").await.expect("the StatefulSet")).unwrap();
+    let set = serde_json::to_value(api_of::<StatefulSet>(&site).get("demo").await.expect("the StatefulSet")).unwrap();
     let labels = &set["spec"]["volumeClaimTemplates"][0]["metadata"]["labels"];
     assert!(labels.is_object() && labels.get(LABEL).is_none(), "{labels}");
     assert_eq!(uids(&site).await, pods, "no pod was restarted");
@@ -149,7 +149,7 @@ async fn keeps_an_earlier_set(client: &Client) {
 
 /// The UIDs of the pods, in the order of their names.
 pub async fn uids(site: &TestCluster) -> Vec<Option<String>> {
-    let mut pods = of::<Pod>(site).list(&ListParams::default()).await.expect("the pods").items;
+    let mut pods = api_of::<Pod>(site).list(&ListParams::default()).await.expect("the pods").items;
     pods.sort_by_key(ResourceExt::name_any);
     pods.iter().map(ResourceExt::uid).collect()
 }
@@ -162,7 +162,8 @@ async fn leave_unscheduled(site: &TestCluster) {
     });
     let patch = Patch::Strategic(json!({"status": {"conditions": [condition]}}));
     for ordinal in 0..3 {
-        let patched = of::<Pod>(site).patch_status(&format!("demo-{ordinal}"), &PatchParams::default(), &patch).await;
+        let patched =
+            api_of::<Pod>(site).patch_status(&format!("demo-{ordinal}"), &PatchParams::default(), &patch).await;
         patched.expect("the status of a pod");
     }
 }
@@ -191,7 +192,7 @@ async fn corrects_a_class(plane: &Plane, client: &Client) -> TestCluster {
     let words = degraded(&status, "OtherVolumes").unwrap();
     run_advice(plane, words);
     settle(&site).await;
-    let claims = of::<PersistentVolumeClaim>(&site).list(&ListParams::default()).await.expect("the claims").items;
+    let claims = api_of::<PersistentVolumeClaim>(&site).list(&ListParams::default()).await.expect("the claims").items;
     let classes: Vec<String> =
         claims.into_iter().filter_map(|claim| claim.spec.and_then(|spec| spec.storage_class_name)).collect();
     assert_eq!(classes, ["standard"; 3]);
@@ -222,7 +223,7 @@ async fn tells_of_small_volumes(mut site: TestCluster) {
     for ordinal in 0..3 {
         let patch = Patch::Merge(json!({"status": {"capacity": {"storage": "5Gi"}}}));
         let claim = format!("data-demo-{ordinal}");
-        let grown = of::<PersistentVolumeClaim>(&site).patch_status(&claim, &PatchParams::default(), &patch).await;
+        let grown = api_of::<PersistentVolumeClaim>(&site).patch_status(&claim, &PatchParams::default(), &patch).await;
         grown.expect("a larger volume");
     }
     settle(&site).await;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::plane::Plane;
 use crate::site::{IMAGES, TestCluster};
-use crate::storage::{degraded, of, settle, until};
+use crate::storage::{api_of, degraded, settle, until};
 
 /// Applies the example, spoils it, and takes templates away again. Panics if something is wrong.
 pub async fn all(plane: &Plane) -> String {
@@ -18,7 +18,7 @@ pub async fn all(plane: &Plane) -> String {
     site.create_with(IMAGES[0], example["spec"].clone()).await;
     settle(&site).await;
     assert_eq!(seen(&site).await, (2, json!("LoadBalancer"), true));
-    assert_eq!(of::<PersistentVolumeClaim>(&site).get("data-demo-0").await.unwrap().labels()["backup"], "daily");
+    assert_eq!(api_of::<PersistentVolumeClaim>(&site).get("data-demo-0").await.unwrap().labels()["backup"], "daily");
     let patch = Patch::Merge(json!({"spec": {"templates": {"claim": {"metadata": {"labels": {"backup": "never"}}}}}}));
     let refused = site.api().patch("demo", &PatchParams::default(), &patch).await.expect_err("a refusal");
     assert!(refused.to_string().contains("templates.claim cannot change"), "{refused}");
@@ -36,7 +36,11 @@ pub async fn all(plane: &Plane) -> String {
 
 /// The containers of a pod, the type of the Service, and whether there is a NetworkPolicy.
 async fn seen(site: &TestCluster) -> (usize, Value, bool) {
-    let containers = of::<Pod>(site).get("demo-0").await.unwrap().spec.unwrap().containers.len();
-    let service = json!(of::<Service>(site).get("demo").await.unwrap());
-    (containers, service["spec"]["type"].clone(), of::<NetworkPolicy>(site).get_opt("demo").await.unwrap().is_some())
+    let containers = api_of::<Pod>(site).get("demo-0").await.unwrap().spec.unwrap().containers.len();
+    let service = json!(api_of::<Service>(site).get("demo").await.unwrap());
+    (
+        containers,
+        service["spec"]["type"].clone(),
+        api_of::<NetworkPolicy>(site).get_opt("demo").await.unwrap().is_some(),
+    )
 }

@@ -21,7 +21,7 @@ use crate::driver;
 use crate::nodes::security::{access, reaches, verify};
 use crate::plane::Plane;
 use crate::site::{Ended, IMAGES, TestCluster};
-use crate::storage::{degraded, of, run_advice, run_until, settle, uids};
+use crate::storage::{api_of, degraded, run_advice, run_until, settle, uids};
 use crate::wire::Fault;
 
 /// The number of the call in each pass that reads the keys, after the KVCluster and the admin token.
@@ -85,20 +85,20 @@ async fn pause(site: &TestCluster, value: &str) {
 
 async fn overwrite(site: &TestCluster, name: &str, files: &Files) {
     let patch = Patch::Merge(json!({"stringData": files.0}));
-    of::<Secret>(site).patch(name, &PatchParams::default(), &patch).await.expect("a change");
+    api_of::<Secret>(site).patch(name, &PatchParams::default(), &patch).await.expect("a change");
 }
 
 async fn delete(site: &TestCluster, name: &str) {
-    of::<Secret>(site).delete(name, &DeleteParams::default()).await.expect("a deletion");
+    api_of::<Secret>(site).delete(name, &DeleteParams::default()).await.expect("a deletion");
 }
 
 async fn create(site: &TestCluster, secret: &Secret) {
-    of::<Secret>(site).create(&PostParams::default(), secret).await.expect("a Secret");
+    api_of::<Secret>(site).create(&PostParams::default(), secret).await.expect("a Secret");
 }
 
 /// The keys as a person saves them, without owner and version.
 async fn saved_keys(site: &TestCluster) -> Secret {
-    let secret = of::<Secret>(site).get("demo-keys").await.expect("the keys");
+    let secret = api_of::<Secret>(site).get("demo-keys").await.expect("the keys");
     let ObjectMeta { name, labels, .. } = secret.metadata.clone();
     Secret { metadata: ObjectMeta { name, labels, ..ObjectMeta::default() }, ..secret }
 }
@@ -293,7 +293,7 @@ async fn restored(plane: &Plane, client: &Client) {
         create(site, &saved).await;
     };
     keep_only_keys(&site).await;
-    let claims = of::<PersistentVolumeClaim>(&site);
+    let claims = api_of::<PersistentVolumeClaim>(&site);
     claims.delete_collection(&DeleteParams::default(), &ListParams::default()).await.expect("no claims");
     let (code, reported) = plugin(plane, &site, "restore monday --no-wait");
     assert!(code == 0 && reported.contains("the users of the Secret demo-keys: shop (tokens [2]"), "{reported}");
@@ -320,7 +320,7 @@ async fn templated(client: &Client) {
     let site = closed(client, "closed-templated").await;
     let apply = async |templates: Value| {
         site.change(json!({"spec": {"templates": {"userSecrets": templates}}})).await;
-        (pass(&site).await, of::<Secret>(&site).get("demo-user-shop").await.expect("the Secret"))
+        (pass(&site).await, api_of::<Secret>(&site).get("demo-user-shop").await.expect("the Secret"))
     };
     let (_, plain) = apply(Value::Null).await;
     let (_, secret) = apply(json!({"shop": {"labels": {"team": "web"}, "annotations": {"copy-to": "shop"}}})).await;

@@ -13,11 +13,11 @@ use super::secured;
 use crate::machines::files;
 use crate::nodes::security::{Mount, access, reaches};
 use crate::site::TestCluster;
-use crate::storage::of;
+use crate::storage::api_of;
 
 /// The Secrets of the site, by their names without `demo-`.
 pub async fn secrets(site: &TestCluster) -> BTreeMap<String, Files> {
-    let all = of::<Secret>(site).list(&ListParams::default()).await.expect("the Secrets");
+    let all = api_of::<Secret>(site).list(&ListParams::default()).await.expect("the Secrets");
     all.iter().map(|secret| (secret.name_any().trim_start_matches("demo-").to_owned(), files(secret))).collect()
 }
 
@@ -70,7 +70,7 @@ impl Rules {
 
     /// Panics if an event or the status shows a token or a key.
     pub async fn nothing_leaked(&self, site: &TestCluster) {
-        let events = of::<Event>(site).list(&ListParams::default()).await.expect("the events");
+        let events = api_of::<Event>(site).list(&ListParams::default()).await.expect("the events");
         let reported = format!("{events:?} {:?}", site.get().await);
         assert!(self.hidden.len() >= 5 && reported.contains("Secret demo-keys"), "there is nothing to compare");
         assert!(self.hidden.iter().all(|hidden| !reported.contains(hidden)), "{}: a secret was told", site.namespace);
