@@ -19,7 +19,7 @@ pub const CUT: &str = "{id: cut, for: 60s, faults: [{kind: partition, groups: [[
 
 /// Everything around an experiment, for tests to change. By default, five nodes are ready, allow
 /// faults, and have none.
-pub struct Stage {
+pub struct Fixture {
     pub annotation: Option<String>,
     pub recorded: Option<ChaosStatus>,
     pub missing: Vec<String>,
@@ -28,15 +28,15 @@ pub struct Stage {
     pub now: Timestamp,
 }
 
-impl Stage {
-    pub fn new(annotation: &str) -> Stage {
+impl Fixture {
+    pub fn new(annotation: &str) -> Fixture {
         let view = |ordinal: u32| NodeView {
             uid: format!("pod-{ordinal}"),
             is_ready: true,
             is_going: false,
             faults: Ok(FaultStatus { is_allowed: true, experiments: Vec::new() }),
         };
-        Stage {
+        Fixture {
             annotation: Some(annotation.to_owned()),
             recorded: None,
             missing: Vec::new(),
@@ -47,14 +47,14 @@ impl Stage {
     }
 
     /// An experiment that was accepted and injected at every node.
-    pub fn active(annotation: &str) -> Stage {
-        let mut stage = Stage::new(annotation);
-        stage.look();
-        for act in stage.look().acts {
-            stage.obey(&act);
+    pub fn active(annotation: &str) -> Fixture {
+        let mut fixture = Fixture::new(annotation);
+        fixture.reconcile();
+        for act in fixture.reconcile().acts {
+            fixture.apply(&act);
         }
-        stage.look();
-        stage
+        fixture.reconcile();
+        fixture
     }
 
     pub fn plan(&self) -> ChaosPlan {
@@ -73,7 +73,7 @@ impl Stage {
 
     /// Makes a plan and records its status. Fails if the plan does something that was not recorded
     /// before.
-    pub fn look(&mut self) -> ChaosPlan {
+    pub fn reconcile(&mut self) -> ChaosPlan {
         let next = self.plan();
         let begins = |act: &Act| !matches!(act, Act::Clear { .. });
         assert!(
@@ -86,7 +86,7 @@ impl Stage {
     }
 
     /// Does to the nodes and pods what `act` says.
-    pub fn obey(&mut self, act: &Act) {
+    pub fn apply(&mut self, act: &Act) {
         match act {
             Act::Inject { node, .. } => self.put(&node.clone(), "active"),
             Act::Clear { node, .. } => self.put(&node.clone(), "cleared"),
@@ -120,7 +120,7 @@ impl Stage {
         self.node(node).faults = Err("no answer in 3 s".to_owned());
     }
 
-    pub fn pass(&mut self, seconds: i64) {
+    pub fn advance(&mut self, seconds: i64) {
         self.now += SignedDuration::from_secs(seconds);
     }
 
@@ -134,7 +134,7 @@ impl Stage {
 }
 
 /// `status/reason` of the condition ChaosActive.
-pub fn said(plan: &ChaosPlan) -> String {
+pub fn condition(plan: &ChaosPlan) -> String {
     let verdict = plan.verdict.as_ref().unwrap();
     let word = verdict.holds.map_or("Unknown", |holds| if holds { "True" } else { "False" });
     format!("{word}/{}", verdict.reason)
