@@ -86,9 +86,13 @@ async fn look(
             Some(address) => admin.faults(address).await.map_err(|error| error.to_string()),
             None => Err("its pod does not run".to_owned()),
         };
-        let is_going = pod.metadata.deletion_timestamp.is_some();
-        let view =
-            NodeView { uid: pod.uid().unwrap_or_default(), is_ready: is_ready(&pod) && !is_going, is_going, faults };
+        let is_terminating = pod.metadata.deletion_timestamp.is_some();
+        let view = NodeView {
+            uid: pod.uid().unwrap_or_default(),
+            is_ready: is_ready(&pod) && !is_terminating,
+            is_terminating,
+            faults,
+        };
         (pod.name_any(), view, address)
     });
     let (mut views, mut addresses) = (BTreeMap::new(), BTreeMap::new());

@@ -67,7 +67,7 @@ pub struct NodeView {
     /// Whether its pod is ready and not being deleted.
     pub is_ready: bool,
     /// Whether its pod is being deleted.
-    pub is_going: bool,
+    pub is_terminating: bool,
     /// What the node reports about faults, or why it does not answer.
     pub faults: Result<FaultStatus, String>,
 }

@@ -37,7 +37,7 @@ pub fn all(plane: &Plane) -> String {
     assert!(stopped.status.code() == Some(2), "{stopped:?}");
     // A deleted volume is there until its controller has removed the finalizer.
     let mut left = list(plane, "pvc");
-    left.retain(|(_, is_going)| !is_going);
+    left.retain(|(_, is_terminating)| !is_terminating);
     assert_eq!((list(plane, "kvclusters"), left), (vec![], vec![("data-shop-0".to_owned(), false)]));
     "an experiment makes nothing on the volumes of others, and deletes only its own".to_owned()
 }

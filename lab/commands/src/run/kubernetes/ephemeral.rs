@@ -44,7 +44,7 @@ pub async fn check_free(site: &Site, name: &str) -> Result<usize, Failure> {
     if call_opt(&what, cluster::api(site).get(name)).await?.is_some() {
         return Err(taken(namespace, name));
     }
-    let (going, kept): (Vec<_>, Vec<_>) = volumes::of(site, name).await?.into_iter().partition(volumes::is_going);
+    let (going, kept): (Vec<_>, Vec<_>) = volumes::of(site, name).await?.into_iter().partition(volumes::is_terminating);
     if kept.is_empty() {
         return Ok(going.len());
     }
@@ -166,7 +166,7 @@ impl Ephemeral {
                 style::note(&format!("somebody else has made a new KVCluster {name}, which keeps the volumes"));
                 return Ok(());
             }
-            for volume in found.iter().filter(|volume| !volumes::is_going(volume)) {
+            for volume in found.iter().filter(|volume| !volumes::is_terminating(volume)) {
                 volumes::delete(site, volume).await?;
             }
             if quiet >= QUIET_LOOKS || began.elapsed() > GONE_MAX {

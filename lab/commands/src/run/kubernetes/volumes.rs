@@ -30,7 +30,7 @@ pub fn only(uid: Option<String>) -> DeleteParams {
 }
 
 /// Whether somebody has already deleted `volume`. It stays until no pod uses it.
-pub fn is_going(volume: &PersistentVolumeClaim) -> bool {
+pub fn is_terminating(volume: &PersistentVolumeClaim) -> bool {
     volume.metadata.deletion_timestamp.is_some()
 }
 

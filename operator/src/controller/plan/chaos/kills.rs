@@ -24,7 +24,7 @@ fn advance_one(scene: &Scene<'_>, kill: &ChaosKill) -> ChaosKill {
         // A pod that is still being created is waited for. The experiment asks to crash a running
         // node.
         (ChaosState::Requested, None) if scene.now >= kill.due_at.0 => next.uid = pod.map(|pod| pod.uid.clone()),
-        (ChaosState::Requested, Some(uid)) if pod.is_none_or(|pod| pod.uid != *uid || pod.is_going) => {
+        (ChaosState::Requested, Some(uid)) if pod.is_none_or(|pod| pod.uid != *uid || pod.is_terminating) => {
             next.state = ChaosState::Injected;
         }
         (ChaosState::Injected, _) if pod.is_some_and(|pod| pod.is_ready) => next.state = ChaosState::Recovered,
@@ -41,7 +41,7 @@ pub(super) fn due(scene: &Scene<'_>, recorded: &ChaosStatus, next: &ChaosStatus)
     let is_due = |kill: &&ChaosKill| {
         let pod = scene.nodes.get(&kill.node);
         kill.state == ChaosState::Requested
-            && pod.is_some_and(|pod| Some(&pod.uid) == kill.uid.as_ref() && !pod.is_going)
+            && pod.is_some_and(|pod| Some(&pod.uid) == kill.uid.as_ref() && !pod.is_terminating)
     };
     let act = |kill: &ChaosKill| Some(Act::Kill { pod: kill.node.clone(), uid: kill.uid.clone()? });
     recorded.kills.iter().filter(is_due).filter_map(act).collect()

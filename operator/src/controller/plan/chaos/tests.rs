@@ -33,7 +33,7 @@ impl Fixture {
         let view = |ordinal: u32| NodeView {
             uid: format!("pod-{ordinal}"),
             is_ready: true,
-            is_going: false,
+            is_terminating: false,
             faults: Ok(FaultStatus { is_allowed: true, experiments: Vec::new() }),
         };
         Fixture {
@@ -92,7 +92,7 @@ impl Fixture {
             Act::Clear { node, .. } => self.put(&node.clone(), "cleared"),
             Act::Kill { pod, .. } => {
                 let view = self.nodes.get_mut(pod).unwrap();
-                (view.is_going, view.is_ready) = (true, false);
+                (view.is_terminating, view.is_ready) = (true, false);
             }
         }
     }

@@ -132,7 +132,7 @@ fn a_kill_is_written_down_with_its_uid_before_it_is_done_and_done_once() {
     let plan = fixture.reconcile();
     assert_eq!((condition(&plan).as_str(), plan.acts.len()), ("True/ChaosInjected", 0), "it is on its way");
     let view = fixture.node("demo-1");
-    (view.uid, view.is_going) = ("pod-1b".to_owned(), false);
+    (view.uid, view.is_terminating) = ("pod-1b".to_owned(), false);
     assert_eq!(fixture.reconcile().acts, [], "its successor is another pod");
     fixture.node("demo-1").is_ready = true;
     fixture.reconcile();
