@@ -97,7 +97,7 @@ async fn serve(config: Config) -> Result<(), ServeError> {
         is_signalled.store(true, Ordering::Relaxed);
     };
     server::serve(config, stop).await?;
-    if is_signalled.into_inner() || !anew::is_ordered(&data) {
+    if is_signalled.into_inner() || !anew::is_requested(&data) {
         return Ok(());
     }
     // The process stays the same for whoever supervises it, and nothing of the old incarnation is left in it.

@@ -47,13 +47,13 @@ pub fn order(path: &Path, old: OldData) -> io::Result<()> {
 }
 
 /// Whether the directory is emptied when it is opened next.
-pub fn is_ordered(path: &Path) -> bool {
+pub fn is_requested(path: &Path) -> bool {
     path.join(ORDER).exists()
 }
 
-/// Carries out the order, if there is one. The directory must be locked.
-pub(super) fn obey(path: &Path) -> io::Result<()> {
-    if !is_ordered(path) {
+/// Puts the old data aside or deletes it, if that was requested. The directory must be locked.
+pub(super) fn empty_if_requested(path: &Path) -> io::Result<()> {
+    if !is_requested(path) {
         return Ok(());
     }
     let draft = path.join(DRAFT);

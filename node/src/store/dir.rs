@@ -72,7 +72,7 @@ impl DataDir {
         let io = |error| DirError::Io { path: path.to_owned(), error };
         let has = |name: &str| path.join(name).exists();
         if ![LOCK, INCARNATION, WRITTEN].into_iter().any(has)
-            && !super::anew::is_ordered(path)
+            && !super::anew::is_requested(path)
             && let Some(name) = [DB, LOG].into_iter().find(|name| has(name))
         {
             return Err(DirError::Foreign(path.to_owned(), name));
@@ -86,7 +86,7 @@ impl DataDir {
         if is_shut(path) {
             locks.push(take(&path.join(LOCK).join(FORMAT)).map_err(refused)?);
         }
-        super::anew::obey(path).map_err(io)?;
+        super::anew::empty_if_requested(path).map_err(io)?;
         identity::repair_files(path);
         let copied = identity::of_copy(path, INCARNATION).as_deref().and_then(parse);
         let incarnation = copied.map_or_else(|| read_or_create(path), Ok)?;
