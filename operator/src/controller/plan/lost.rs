@@ -22,14 +22,14 @@ pub(super) fn successors<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, 
 }
 
 /// The UID of the claim on which the member was last seen.
-pub(super) fn home(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
+pub(super) fn claim_uid(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
     let both = inputs.member(ordinal).zip(inputs.observed.nodes.get(&ordinal));
     let is_there = both.is_some_and(|(member, node)| member.incarnation == node.incarnation);
-    claim(inputs, ordinal).filter(|_| is_there).or_else(|| recorded_home(inputs, ordinal))
+    claim(inputs, ordinal).filter(|_| is_there).or_else(|| recorded_claim_uid(inputs, ordinal))
 }
 
-/// Like [`home`], as the last status has it.
-pub(super) fn recorded_home(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
+/// Like [`claim_uid`], as the last status has it.
+pub(super) fn recorded_claim_uid(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
     let name = inputs.names.node(ordinal);
     inputs.cluster.status.as_ref()?.nodes.iter().find(|node| node.name == name)?.claim_uid.clone()
 }
@@ -71,7 +71,7 @@ pub(super) fn needs_decision(inputs: &Inputs<'_>, layout: &Layout) -> Option<Str
             command(first)
         ));
     }
-    let is_new = |ordinal| home(inputs, ordinal).zip(claim(inputs, ordinal)).is_some_and(|(old, new)| old != new);
+    let is_new = |ordinal| claim_uid(inputs, ordinal).zip(claim(inputs, ordinal)).is_some_and(|(old, new)| old != new);
     let (_, Member { name, .. }, _) = successors(inputs).find(|(ordinal, ..)| !is_new(*ordinal))?;
     Some(format!(
         "The volume of {name} is empty, but its claim is not known to be a new one, so the data may come back. \

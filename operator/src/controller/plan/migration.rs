@@ -169,7 +169,8 @@ fn begin(
         return wait(&why);
     }
     // Order: an empty node replaces its member only if the status has the old claim.
-    if !lost::is_dispensable(inputs, ordinal) || lost::recorded_home(inputs, ordinal).as_ref() != Some(&claim.uid) {
+    if !lost::is_dispensable(inputs, ordinal) || lost::recorded_claim_uid(inputs, ordinal).as_ref() != Some(&claim.uid)
+    {
         return wait("it is not known yet that the other nodes can replace it");
     }
     if !retained.kept.iter().any(|kept| kept.is_retained && claim.volume.as_ref() == Some(&kept.volume)) {

@@ -222,7 +222,7 @@ fn node(inputs: &Inputs<'_>, ordinal: u32) -> NodeStatus {
         state,
         ready: pod.is_some_and(|pod| pod.is_ready && !pod.is_deleting),
         incarnation: incarnation.map(|incarnation| format!("{incarnation:016x}")),
-        claim_uid: lost::home(inputs, ordinal),
+        claim_uid: lost::claim_uid(inputs, ordinal),
         version: said.map(|said| said.version.clone()),
         zone: member.map(|member| member.zone.clone()),
         hints_owed: hints.filter(|hint| Some(hint.target) == incarnation).map(|hint| hint.hints).sum(),
