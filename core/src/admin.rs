@@ -12,7 +12,7 @@ use crate::data::tree::partition_range;
 use crate::node::Node;
 use crate::serve::replica::{Loaded, load};
 use crate::shared::effect::{AdminReply, AdminRequest, Effect, Inspected, NodeState, PartitionDigest, Peeked, Status};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// From how many entries the size of a record is estimated.
 const SAMPLE_ENTRIES: usize = 1_024;
@@ -76,7 +76,7 @@ impl Node {
                 Err(why) => AdminReply::Refused(why),
             },
         };
-        self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
+        self.shared.outbox.push(Release::AfterSync, Effect::AdminReply { token, reply });
         Ok(())
     }
 

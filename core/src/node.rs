@@ -58,7 +58,7 @@ use crate::serve::quotas::Quotas;
 use crate::shared::Shared;
 use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
 use crate::shared::operation::Operation;
-use crate::shared::outbox::{Hold, Outbox};
+use crate::shared::outbox::{Outbox, Release};
 use crate::shared::peers::Peers;
 pub use reads::{Reads, Wanted};
 
@@ -146,7 +146,7 @@ impl Node {
         }
         node.shared.boot_commit = store.commit()?;
         if let Some(why) = node.shared.halted.clone() {
-            node.shared.outbox.push(Hold::Now, Effect::Halt(why));
+            node.shared.outbox.push(Release::Now, Effect::Halt(why));
         }
         Ok(node)
     }
@@ -317,10 +317,10 @@ impl Node {
     /// Returns the new effects that may leave now, and holds back the others.
     fn release(&mut self, newest: CommitNo) -> Vec<Effect> {
         let mut leaving = Vec::new();
-        for (hold, effect) in self.shared.outbox.take() {
-            let gate = match hold {
-                Hold::Now => self.shared.outbox.synced,
-                Hold::Batch => newest,
+        for (release, effect) in self.shared.outbox.take() {
+            let gate = match release {
+                Release::Now => self.shared.outbox.synced,
+                Release::AfterSync => newest,
             };
             if self.shared.halted.is_some() && !may_leave_halted(&effect) {
                 continue;
@@ -361,17 +361,17 @@ impl Node {
             self.shared.outbox.mark_outcome_unknown(token);
         }
         if self.shared.is_stopping {
-            self.shared.outbox.reply(Hold::Now, token, Err(Failure::ShuttingDown { maybe_applied: false }));
+            self.shared.outbox.reply(Release::Now, token, Err(Failure::ShuttingDown { maybe_applied: false }));
         } else if let Some(why) = self.shared.not_ready() {
-            self.shared.outbox.reply(Hold::Now, token, Err(Failure::NotReady(why.to_owned())));
+            self.shared.outbox.reply(Release::Now, token, Err(Failure::NotReady(why.to_owned())));
         } else if self.is_overloaded() {
             let in_flight = self.shared.settings.in_flight_max;
-            self.shared.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
+            self.shared.outbox.reply(Release::Now, token, Err(Failure::Overloaded { in_flight }));
         } else if let Some(failure) = self.expired(at, &request) {
-            self.shared.outbox.reply(Hold::Now, token, Err(failure));
+            self.shared.outbox.reply(Release::Now, token, Err(failure));
         } else if self.is_hopeless(at, &request) && !has_priority {
             let in_flight = self.in_flight() as u32;
-            self.shared.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
+            self.shared.outbox.reply(Release::Now, token, Err(Failure::Overloaded { in_flight }));
         } else if let Some(admitted) = self.reaping.admit(&self.shared, (token, at, request)) {
             return self.begin_request(store, admitted);
         }
@@ -381,7 +381,7 @@ impl Node {
     fn begin_request(&mut self, store: &mut dyn Store, (token, at, request): Waiting) -> Result<(), StoreError> {
         // The node may have left its cluster while the request waited.
         if let Some(why) = self.shared.not_ready() {
-            self.shared.outbox.reply(Hold::Now, token, Err(Failure::NotReady(why.to_owned())));
+            self.shared.outbox.reply(Release::Now, token, Err(Failure::NotReady(why.to_owned())));
             return Ok(());
         }
         match request {

@@ -37,7 +37,7 @@ use crate::placement::layout::{Layout, Leader};
 use crate::placement::ring::Ring;
 use effect::{BackupHold, Effect, Origin};
 use operation::Operation;
-use outbox::{Hold, Outbox};
+use outbox::{Outbox, Release};
 use pace::Pace;
 use peers::Peers;
 
@@ -147,7 +147,7 @@ impl Shared {
     /// Reports that the messages of `op` serve `origin`, if tracing is on.
     pub(crate) fn runs(&mut self, origin: Origin, op: u64) {
         if self.settings.is_traced && origin != Origin::Own {
-            self.outbox.push(Hold::Now, Effect::Runs { origin, op });
+            self.outbox.push(Release::Now, Effect::Runs { origin, op });
         }
     }
 }

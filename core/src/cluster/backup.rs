@@ -16,7 +16,7 @@ use crate::placement::layout::{Layout, Restored};
 use crate::shared::Shared;
 use crate::shared::effect::{AdminReply, BackupHold};
 use crate::shared::message::{Envelope, Message};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 const HOLD: &[u8] = b"hold";
 /// The longest hold. Hints pile up while it lasts.
@@ -73,7 +73,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         match envelope.message {
             Message::LayoutGive(bytes) => self.on_layout_give(store, from, bytes)?,
-            Message::FenceAsk { .. } => self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk),
+            Message::FenceAsk { .. } => self.shared.outbox.send(Release::Now, from, Message::LayoutAsk),
             _ => {}
         }
         Ok(())

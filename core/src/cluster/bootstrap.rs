@@ -18,7 +18,7 @@ use crate::placement::layout::Layout;
 use crate::placement::membership::{Membership, PeerIdentity, SwimConfig};
 use crate::placement::ring::Ring;
 use crate::shared::effect::{AdminReply, Effect, Event};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 use crate::shared::rows::Rows;
 
 const LAYOUT: &[u8] = b"layout";
@@ -105,7 +105,7 @@ impl Node {
         self.shared.outbox.rows = rows;
         // A copy of a disk must not call the cluster that it was taken from.
         if self.shared.settings.restored_from.iter().all(|old| layout.member(*old).is_none()) {
-            self.shared.outbox.push(Hold::Batch, Effect::Connect(layout.clone()));
+            self.shared.outbox.push(Release::AfterSync, Effect::Connect(layout.clone()));
         }
         let (leader, before) = (self.shared.leader(), self.shared.layout.replace(layout));
         self.lead.begin_term(&mut self.shared, &mut self.minting, &mut self.forwards, leader);

@@ -34,7 +34,7 @@ use crate::shared::Shared;
 use crate::shared::effect::{AdminReply, Effect, Event};
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 use safety::may_lead;
 pub(crate) use safety::next_layout;
 
@@ -235,7 +235,7 @@ impl LayoutChanges {
         self.save(store, shared);
         let own = own_answer(shared, false, accepted);
         voters.iter().filter(|to| **to != me).for_each(|to| {
-            shared.outbox.send(Hold::Now, *to, Message::Prepare { version, ballot });
+            shared.outbox.send(Release::Now, *to, Message::Prepare { version, ballot });
         });
         if let Some(change) = &mut self.change {
             change.step = Step::Voting { proposer: Proposer::new(ballot, proposal, voters), own };
@@ -273,7 +273,7 @@ impl LayoutChanges {
             own.into_iter().for_each(|own| *place = own);
         }
         for to in shared.other_members() {
-            shared.outbox.send(Hold::Now, to, Message::Accept { version, ballot, layout: layout.clone() });
+            shared.outbox.send(Release::Now, to, Message::Accept { version, ballot, layout: layout.clone() });
         }
     }
 
@@ -336,7 +336,7 @@ impl LayoutChanges {
             let busy = || AdminReply::Refused("other changes of the layout took too long; try again".to_owned());
             let reply = if is_late { Some(busy()) } else { self.propose(store, shared, ask) };
             for (token, reply) in token.into_iter().zip(reply) {
-                shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
+                shared.outbox.push(Release::AfterSync, Effect::AdminReply { token, reply });
             }
         }
         let Some(change) = self.change.as_ref().filter(|change| now >= change.at.min(change.until)) else {
@@ -381,7 +381,7 @@ impl LayoutChanges {
 
     fn end_change(&mut self, shared: &mut Shared, reply: AdminReply) {
         if let Some(token) = self.change.take().and_then(|change| change.token) {
-            shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
+            shared.outbox.push(Release::AfterSync, Effect::AdminReply { token, reply });
         }
     }
 }

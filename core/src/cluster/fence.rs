@@ -32,7 +32,7 @@ use crate::base::time::Time;
 use crate::shared::Shared;
 use crate::shared::effect::{Effect, Event};
 use crate::shared::message::{BootMark, Message, Seen};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 const BOOTS: &[u8] = b"boots";
 const HALTED: &[u8] = b"halted";
@@ -99,7 +99,7 @@ impl RollbackFence {
 
     pub(crate) fn ask(&self, shared: &mut Shared, peer: Incarnation) {
         let boots = self.marks.clone();
-        shared.outbox.send(Hold::Now, peer, Message::FenceAsk { boots });
+        shared.outbox.send(Release::Now, peer, Message::FenceAsk { boots });
     }
 
     pub(crate) fn on_ask(
@@ -133,7 +133,7 @@ impl RollbackFence {
             seen_boot: seen.boot,
             seen_commit: seen.commit,
         };
-        shared.outbox.send(Hold::Now, from, answer);
+        shared.outbox.send(Release::Now, from, answer);
     }
 
     pub(crate) fn on_answer(
@@ -187,7 +187,7 @@ impl RollbackFence {
 /// get ahead of what the peers remember. Nothing that waits for a sync leaves any more.
 pub(crate) fn halt(store: &mut dyn Store, shared: &mut Shared, why: String) {
     store.put(Space::Meta, Bytes::from_static(HALTED), Bytes::from(why.clone().into_bytes()));
-    shared.outbox.push(Hold::Batch, Effect::Halt(why.clone()));
+    shared.outbox.push(Release::AfterSync, Effect::Halt(why.clone()));
     shared.halted = Some(why);
 }
 

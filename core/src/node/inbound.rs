@@ -10,7 +10,7 @@ use crate::data::index::position_of;
 use crate::repair::healing::partition_at;
 use crate::shared::effect::Event;
 use crate::shared::message::{Envelope, Message, Move, Witness};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 impl Node {
     pub(super) fn on_peer(
@@ -84,7 +84,7 @@ impl Node {
                 }
             }
             Message::Outvoted { version, ballot, promised } => changes.on_outvoted(shared, version, ballot, promised),
-            _ if self.shared.layout.is_none() => self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk),
+            _ if self.shared.layout.is_none() => self.shared.outbox.send(Release::Now, from, Message::LayoutAsk),
             // Answers are never refused, because they say what was done under the row of the question.
             Message::ForwardReply { op, outcome } => self.on_forward_reply(from, op, outcome),
             Message::ReplicateAck { op, state_hash } => self.on_replicate_ack(store, from, op, state_hash)?,
@@ -129,7 +129,7 @@ impl Node {
                     self.shared.not_ready().is_none() && self.shared.is_primary(partition, self.shared.me());
                 if is_reader && partition_at(&self.shared, position_of(&place)) == partition {
                     let witness = Box::new(self.healing.witness(store, &self.covered, &place, item_hash)?);
-                    self.shared.outbox.send(Hold::Batch, from, Message::Move(Move::HealGive { op, witness }));
+                    self.shared.outbox.send(Release::AfterSync, from, Message::Move(Move::HealGive { op, witness }));
                 }
             }
             Move::HealGive { op, witness } => self.healing.on_give(store, &mut self.shared, from, op, *witness),

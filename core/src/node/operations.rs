@@ -14,7 +14,7 @@ use crate::repair::healing::{Cure, partition_at};
 use crate::serve::replica::{Local, replica};
 use crate::shared::message::{FetchReply, Refusal};
 use crate::shared::operation::{Operation, Owner};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 impl Node {
     /// The timer of an operation is due.
@@ -199,7 +199,7 @@ impl Node {
             Owner::Copy | Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => None,
         };
         if let Some(request) = request {
-            self.shared.outbox.send(Hold::Batch, to, request);
+            self.shared.outbox.send(Release::AfterSync, to, request);
         }
     }
 

@@ -12,7 +12,7 @@ use crate::serve::listing;
 use crate::serve::replica::replica;
 use crate::shared::effect::{Failure, Origin};
 use crate::shared::message::{Envelope, Message, Move, Refusal};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 impl Node {
     pub(super) fn on_move(
@@ -81,9 +81,11 @@ impl Node {
         };
         match message {
             Message::Replicate(r) if r.op != 0 => {
-                self.shared.outbox.send(Hold::Now, from, Message::ReplicateRefused { op: r.op, reason });
+                self.shared.outbox.send(Release::Now, from, Message::ReplicateRefused { op: r.op, reason });
             }
-            Message::Fetch(f) => self.shared.outbox.send(Hold::Now, from, Message::FetchRefused { op: f.op, reason }),
+            Message::Fetch(f) => {
+                self.shared.outbox.send(Release::Now, from, Message::FetchRefused { op: f.op, reason })
+            }
             // The sender of a forward counts nothing. The put runs under the newer row of this node.
             Message::Forward { op, put, remaining_ms } if reason == Refusal::NewerRow => {
                 self.on_forward(store, from, at, op, put, remaining_ms)?;
@@ -91,7 +93,11 @@ impl Node {
             // Order: it is noted as seen, so that a copy which arrives later is not run.
             Message::Forward { op, .. } if self.forwarded_here.insert((from, op)) => {
                 let why = "the node that was asked goes by another layout";
-                self.shared.respond(Origin::Forwarded { from, op }, Hold::Now, Err(Failure::NotReady(why.to_owned())));
+                self.shared.respond(
+                    Origin::Forwarded { from, op },
+                    Release::Now,
+                    Err(Failure::NotReady(why.to_owned())),
+                );
             }
             _ => {}
         }

@@ -34,7 +34,7 @@ use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::{Hold, Outbox};
+use crate::shared::outbox::{Outbox, Release};
 use crate::shared::peers::Peers;
 
 mod compare;
@@ -206,7 +206,7 @@ impl AntiEntropy {
         let Some(root) = self.trees.ready(partition).map(Tree::root) else { return };
         let round = outbox.new_op(Owner::Comparison).number;
         self.exchanges.insert(round, Exchange { partition, peer, since: outbox.now });
-        outbox.send(Hold::Batch, peer, Message::TreeRoot { partition, round, root });
+        outbox.send(Release::AfterSync, peer, Message::TreeRoot { partition, round, root });
     }
 
     /// The partition and the peer to compare next. Pairs that may differ come first, but every
@@ -297,7 +297,7 @@ impl AntiEntropy {
                 } else {
                     Message::TreeBranches { partition, round: number, branches: tree.branches() }
                 };
-                outbox.send(Hold::Batch, from, answer);
+                outbox.send(Release::AfterSync, from, answer);
                 true
             }
             Message::TreeSame { .. } => {
@@ -347,7 +347,7 @@ impl AntiEntropy {
             self.complete(round.number);
         } else {
             let Round { peer, partition, number, .. } = round;
-            outbox.send(Hold::Batch, peer, Message::TreeLeaves { partition, round: number, leaves });
+            outbox.send(Release::AfterSync, peer, Message::TreeLeaves { partition, round: number, leaves });
         }
         true
     }
@@ -363,7 +363,7 @@ impl AntiEntropy {
         let Some(tree) = self.trees.ready(partition) else { return Ok(true) };
         let Some(differing) = differing_leaves(tree, theirs) else { return Ok(false) };
         let (leaves, keys) = list_keys(store, choose_parts(store, partition, q, number, &differing))?;
-        outbox.send(Hold::Batch, peer, Message::TreeKeys { partition, round: number, leaves, keys });
+        outbox.send(Release::AfterSync, peer, Message::TreeKeys { partition, round: number, leaves, keys });
         Ok(true)
     }
 
@@ -389,7 +389,7 @@ impl AntiEntropy {
         self.dirty.insert((partition, peer));
         self.push_states((store, covered), outbox, peer, found.push)?;
         if !found.want.is_empty() {
-            outbox.send(Hold::Batch, peer, Message::TreeWant { partition, round: number, keys: found.want });
+            outbox.send(Release::AfterSync, peer, Message::TreeWant { partition, round: number, keys: found.want });
         }
         Ok(true)
     }
@@ -428,7 +428,7 @@ impl AntiEntropy {
             let puts = if self.is_leader_mode { covered.newest_of(store, &key)? } else { Vec::new() };
             let (hint_for, applied) = (None, applied::encode(&puts));
             let replicate = Replicate { op: 0, key, state, hint_for, remaining_ms: 0, purpose, applied };
-            outbox.send(Hold::Batch, to, Message::Replicate(replicate));
+            outbox.send(Release::AfterSync, to, Message::Replicate(replicate));
             outbox.observe(Event::AntiEntropyPush(to));
         }
         Ok(())

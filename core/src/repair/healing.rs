@@ -32,7 +32,7 @@ use crate::serve::replica::{Observer, Written};
 use crate::shared::Shared;
 use crate::shared::effect::{AdminReply, DamagedKey, Effect};
 use crate::shared::message::{Message, Witness};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 pub(crate) use case::Cure;
 use case::{Case, GiveUp, Outcome};
 
@@ -304,7 +304,7 @@ impl Healing {
     /// Answers the operators whose records are all given up.
     pub(crate) fn answer_orders(&mut self, shared: &mut Shared) {
         for Order { token, count, .. } in self.orders.extract_if(.., |order| order.left.is_empty()) {
-            shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply: AdminReply::GaveUp(count) });
+            shared.outbox.push(Release::AfterSync, Effect::AdminReply { token, reply: AdminReply::GaveUp(count) });
         }
     }
 }

@@ -46,7 +46,7 @@ use crate::serve::replica::{Observer, Replica, Written, load, stored};
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 use backlog::Backlog;
 use compaction::MapCompaction;
 pub(crate) use grant::{Busy, InUse};
@@ -188,7 +188,7 @@ impl Reaping {
         match message {
             Reap::Pause { op, key } => {
                 let report = self.pause(replica, in_use, from, op, &key)?;
-                replica.shared.outbox.send(Hold::Now, from, Message::Reap(Reap::Paused { op, report }));
+                replica.shared.outbox.send(Release::Now, from, Message::Reap(Reap::Paused { op, report }));
             }
             Reap::Paused { op, report } => {
                 if let Some(compaction) = self.compaction.as_mut().filter(|compaction| compaction.op == op) {

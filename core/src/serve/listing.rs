@@ -24,7 +24,7 @@ use crate::shared::Shared;
 use crate::shared::effect::{AdminReply, Effect, Event, Failure, List, Listed};
 use crate::shared::message::{ListAsk, ListPart, ListedState, Message, Move};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 use fold::Fold;
 
 /// How many steps may be under way at one node.
@@ -156,7 +156,7 @@ impl Listings {
         let (answered, damaged) = (Vec::new(), Vec::new());
         self.ops.insert(op, ListOp { step, partition, primaries, answered, damaged, fold: Fold::default() });
         for node in asked.iter().filter(|node| **node != me) {
-            shared.outbox.send(Hold::Now, *node, Message::Move(Move::ListAsk(Box::new(ask.clone()))));
+            shared.outbox.send(Release::Now, *node, Message::Move(Move::ListAsk(Box::new(ask.clone()))));
         }
         if !asked.contains(&me) {
             return Ok(());
@@ -261,13 +261,13 @@ pub(crate) fn on_ask(
     if shared.not_ready().is_none() && shared.is_primary(ask.partition, shared.me()) {
         let ask = ListAsk { bytes_max: ask.bytes_max.min(shared.settings.part_bytes), ..ask };
         let part = source::read_part(store, &ask, shared.settings.cluster.partitions)?;
-        shared.outbox.send(Hold::Batch, from, Message::Move(Move::ListGive { op: ask.op, part }));
+        shared.outbox.send(Release::AfterSync, from, Message::Move(Move::ListGive { op: ask.op, part }));
     }
     Ok(())
 }
 
 fn reply(shared: &mut Shared, token: u64, outcome: Result<Listed, Failure>) {
-    shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply: AdminReply::Listed(outcome) });
+    shared.outbox.push(Release::AfterSync, Effect::AdminReply { token, reply: AdminReply::Listed(outcome) });
 }
 
 fn too_few(needed: u32, primaries: u32) -> Failure {

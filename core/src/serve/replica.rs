@@ -29,7 +29,7 @@ use crate::placement::layout::{Duty, Slot};
 use crate::serve::admission;
 use crate::shared::effect::Event;
 use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 pub(crate) use local::{Loaded, Local, Replica, applied_here, load, replica, stored};
 pub(crate) use observer::{Observer, Written};
 
@@ -49,11 +49,11 @@ impl Node {
                 if reason == Refusal::Malformed {
                     self.shared.outbox.observe(Event::MalformedMessage(from));
                 }
-                self.shared.outbox.send(Hold::Now, from, Message::ReplicateRefused { op, reason });
+                self.shared.outbox.send(Release::Now, from, Message::ReplicateRefused { op, reason });
                 return Ok(());
             }
         };
-        self.shared.outbox.send(Hold::Batch, from, answer);
+        self.shared.outbox.send(Release::AfterSync, from, answer);
         Ok(())
     }
 
@@ -202,7 +202,7 @@ impl Node {
             (!is_owner && !fetch.as_fallback).then_some(Refusal::NotOwner)
         };
         if let Some(reason) = refusal {
-            self.shared.outbox.send(Hold::Now, from, Message::FetchRefused { op: fetch.op, reason });
+            self.shared.outbox.send(Release::Now, from, Message::FetchRefused { op: fetch.op, reason });
             return Ok(());
         }
         let request = self.request_to_find(&fetch);
@@ -216,7 +216,7 @@ impl Node {
                 Err(entry) => {
                     self.healing.urge(entry.id);
                     let refusal = Message::FetchRefused { op: fetch.op, reason: Refusal::Damaged };
-                    self.shared.outbox.send(Hold::Now, from, refusal);
+                    self.shared.outbox.send(Release::Now, from, refusal);
                     return Ok(());
                 }
             },
@@ -239,7 +239,7 @@ impl Node {
         }
         let applied = applied::encode(&applied);
         let reply = FetchReply { op: fetch.op, state, was_applied, as_fallback: !is_owner, applied };
-        self.shared.outbox.send(Hold::Batch, from, Message::FetchReply(reply));
+        self.shared.outbox.send(Release::AfterSync, from, Message::FetchReply(reply));
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use crate::data::causality::HybridClock;
 use crate::placement::chain::{LEVEL, MAP_LEVEL, REAP_LEVEL};
 use crate::placement::layout::{Layout, Leader};
 use crate::shared::message::Message;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 impl Shared {
     pub(crate) fn cluster_id(&self) -> ClusterId {
@@ -82,7 +82,7 @@ impl Shared {
     /// Sends the newest layout. That also tells `to` if it has missed a change.
     pub(crate) fn give_layout(&mut self, to: Incarnation) {
         if let Some(layout) = &self.layout {
-            self.outbox.send(Hold::Batch, to, Message::LayoutGive(layout.encode()));
+            self.outbox.send(Release::AfterSync, to, Message::LayoutGive(layout.encode()));
         }
     }
 }

@@ -19,11 +19,11 @@ use crate::shared::rows::Rows;
 
 /// When an effect may leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Hold {
+pub(crate) enum Release {
     /// At once, because it reveals nothing that is not synced.
     Now,
     /// When the newest commit at the end of this batch is synced.
-    Batch,
+    AfterSync,
 }
 
 /// What all protocols of one node share.
@@ -43,7 +43,7 @@ pub(crate) struct Outbox {
     pub(crate) counters: BTreeMap<&'static str, u64>,
     process: Process,
     last_op: u64,
-    effects: Vec<(Hold, Effect)>,
+    effects: Vec<(Release, Effect)>,
     /// The clients that wait for a put of which an earlier attempt may have been applied.
     unknown_outcomes: BTreeSet<u64>,
 }
@@ -72,13 +72,13 @@ impl Outbox {
         owner.op(self.last_op)
     }
 
-    pub(crate) fn push(&mut self, hold: Hold, effect: Effect) {
-        self.effects.push((hold, effect));
+    pub(crate) fn push(&mut self, release: Release, effect: Effect) {
+        self.effects.push((release, effect));
     }
 
     pub(crate) fn observe(&mut self, event: Event) {
         *self.counters.entry(event.counter()).or_default() += 1;
-        self.push(Hold::Now, Effect::Observe(event));
+        self.push(Release::Now, Effect::Observe(event));
     }
 
     /// An attempt of this client's put has an unknown outcome. Whatever fails later will say so.
@@ -86,15 +86,15 @@ impl Outbox {
         self.unknown_outcomes.insert(token);
     }
 
-    pub(crate) fn reply(&mut self, hold: Hold, token: u64, outcome: Result<Reply, Failure>) {
+    pub(crate) fn reply(&mut self, release: Release, token: u64, outcome: Result<Reply, Failure>) {
         let outcome = if self.unknown_outcomes.remove(&token) { outcome.map_err(Failure::of_retry) } else { outcome };
-        self.push(hold, Effect::Reply { token, outcome });
+        self.push(release, Effect::Reply { token, outcome });
     }
 
-    pub(crate) fn send(&mut self, hold: Hold, to: Incarnation, message: Message) {
+    pub(crate) fn send(&mut self, release: Release, to: Incarnation, message: Message) {
         let is_stamped = message.is_stamped();
         // A mark that a crash could take back must not leave.
-        let hold = if is_stamped && self.synced < self.mark_commit { Hold::Batch } else { hold };
+        let release = if is_stamped && self.synced < self.mark_commit { Release::AfterSync } else { release };
         let envelope = Envelope {
             stamp: if is_stamped { self.mark } else { Mark::default() },
             layout_version: self.layout_version,
@@ -105,11 +105,11 @@ impl Outbox {
             row: self.rows.of(&message),
             message,
         };
-        self.push(hold, Effect::Send { to, class: envelope.message.class(), envelope });
+        self.push(release, Effect::Send { to, class: envelope.message.class(), envelope });
     }
 
     /// Takes out all effects, in the order in which they were pushed.
-    pub(crate) fn take(&mut self) -> Vec<(Hold, Effect)> {
+    pub(crate) fn take(&mut self) -> Vec<(Release, Effect)> {
         std::mem::take(&mut self.effects)
     }
 }

@@ -27,7 +27,7 @@ use crate::placement::layout::Layout;
 use crate::placement::membership::{Membership, Rumour, SwimOut};
 use crate::shared::effect::{Event, PeerStatus};
 use crate::shared::message::{Message, Seen};
-use crate::shared::outbox::{Hold, Outbox};
+use crate::shared::outbox::{Outbox, Release};
 
 const SEEN: &[u8] = b"seen/";
 const SEEN_VERSION: u8 = 1;
@@ -202,7 +202,7 @@ impl Peers {
         let outputs = self.membership.as_mut().map(Membership::take_output).unwrap_or_default();
         for output in outputs {
             match output {
-                SwimOut::Send { to, data } => outbox.send(Hold::Now, to, Message::Swim(data)),
+                SwimOut::Send { to, data } => outbox.send(Release::Now, to, Message::Swim(data)),
                 SwimOut::Up(node) => self.set_rumour(outbox, node, false, Event::PeerUp(node)),
                 SwimOut::Down(node) => self.set_rumour(outbox, node, true, Event::PeerDown(node)),
             }

@@ -5,11 +5,11 @@ use crate::placement::layout::Leader;
 use crate::shared::effect::{Answerer, Failure, Origin, Reply};
 use crate::shared::forwarded::encode_outcome;
 use crate::shared::message::Message;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 impl Shared {
     /// Answers a request. In a cluster with a leader, a reply says who gave it.
-    pub(crate) fn respond(&mut self, origin: Origin, hold: Hold, outcome: Result<Reply, Failure>) {
+    pub(crate) fn respond(&mut self, origin: Origin, release: Release, outcome: Result<Reply, Failure>) {
         let outcome = outcome.map(|mut reply| {
             self.pace.ended();
             // What a leader has confirmed is as new as can be.
@@ -18,10 +18,10 @@ impl Shared {
         });
         match origin {
             Origin::Own => {}
-            Origin::Client(token) => self.outbox.reply(hold, token, outcome),
+            Origin::Client(token) => self.outbox.reply(release, token, outcome),
             Origin::Forwarded { from, op } => {
                 let outcome = encode_outcome(&outcome);
-                self.outbox.send(hold, from, Message::ForwardReply { op, outcome });
+                self.outbox.send(release, from, Message::ForwardReply { op, outcome });
             }
         }
     }

@@ -18,7 +18,7 @@ use crate::shared::Shared;
 use crate::shared::effect::AdminReply;
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 use bytes::Bytes;
 
@@ -49,7 +49,7 @@ impl LayoutChanges {
         let Some(version) = shared.layout.as_ref().map(|layout| layout.version) else { return };
         shared.outbox.layout_version = version;
         for giver in std::mem::take(&mut self.givers) {
-            shared.outbox.send(Hold::Now, giver, Message::LayoutHave);
+            shared.outbox.send(Release::Now, giver, Message::LayoutHave);
         }
         let me = shared.me();
         self.note_adopted(shared, me, version);
@@ -141,7 +141,7 @@ impl LayoutChanges {
         } else if self.adopting.is_some() {
             self.givers.insert(from);
         } else {
-            shared.outbox.send(Hold::Now, from, Message::LayoutHave);
+            shared.outbox.send(Release::Now, from, Message::LayoutHave);
         }
         None
     }

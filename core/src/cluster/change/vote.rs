@@ -13,7 +13,7 @@ use crate::placement::chain::Ballot;
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::Message;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 impl LayoutChanges {
     pub(crate) fn on_prepare(
@@ -64,7 +64,7 @@ impl LayoutChanges {
             self.save(store, shared);
         }
         let answer = vote.unwrap_or_else(|promised| Message::Outvoted { version, ballot, promised });
-        shared.outbox.send(if planted(Bug::VoteBeforeSync) { Hold::Now } else { Hold::Batch }, to, answer);
+        shared.outbox.send(if planted(Bug::VoteBeforeSync) { Release::Now } else { Release::AfterSync }, to, answer);
     }
 }
 
@@ -74,7 +74,7 @@ fn may_vote(shared: &mut Shared, from: Incarnation, version: u64) -> bool {
     if version < next && next > 0 {
         shared.give_layout(from);
     } else if version > next {
-        shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
+        shared.outbox.send(Release::Now, from, Message::LayoutAsk);
     }
     let is_member = shared.layout.as_ref().is_some_and(|layout| layout.member(from).is_some());
     let is_ready = shared.not_ready().is_none() || planted(Bug::VoteBeforeFence);

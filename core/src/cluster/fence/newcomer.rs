@@ -14,7 +14,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
 use crate::shared::Shared;
 use crate::shared::message::{Message, Move, Seen};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 const NEWCOMER: &[u8] = b"novice";
 
@@ -41,14 +41,14 @@ impl RollbackFence {
     pub(super) fn ask_for_memories(&self, shared: &mut Shared) {
         if self.newcomer.is_some() {
             for member in shared.other_members() {
-                shared.outbox.send(Hold::Now, member, Message::Move(Move::MemoryAsk));
+                shared.outbox.send(Release::Now, member, Message::Move(Move::MemoryAsk));
             }
         }
     }
 
     pub(crate) fn give_memories(&self, shared: &mut Shared, to: Incarnation) {
         let (seen, is_whole) = (shared.peers.memories(), self.newcomer.is_none());
-        shared.outbox.send(Hold::Now, to, Message::Move(Move::MemoryGive { seen, is_whole }));
+        shared.outbox.send(Release::Now, to, Message::Move(Move::MemoryGive { seen, is_whole }));
     }
 
     pub(crate) fn on_memories(

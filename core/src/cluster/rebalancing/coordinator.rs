@@ -17,7 +17,7 @@ use crate::placement::layout::{Duty, Layout, Progress};
 use crate::shared::Shared;
 use crate::shared::message::{Message, Move};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// What a node knows as a rebalance coordinator, and when it reports next.
 #[derive(Debug, Default)]
@@ -65,8 +65,8 @@ impl Rebalancing {
             return Ok(layout.and_then(|layout| layout.stepped(&self.coordinator.reports, &absent, shared.wall_ms())));
         }
         if let Some(coordinator) = coordinator {
-            let hold = if planted(Bug::ProgressBeforeSync) { Hold::Now } else { Hold::Batch };
-            shared.outbox.send(hold, coordinator, Message::Move(Move::Tell { version, progress }));
+            let release = if planted(Bug::ProgressBeforeSync) { Release::Now } else { Release::AfterSync };
+            shared.outbox.send(release, coordinator, Message::Move(Move::Tell { version, progress }));
         }
         Ok(None)
     }

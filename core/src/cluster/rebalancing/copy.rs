@@ -30,7 +30,7 @@ use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Move};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 const COPY: &[u8] = b"copy/";
 /// How many partitions are copied at a time.
@@ -179,7 +179,7 @@ impl Rebalancing {
             copies.asked.insert(partition, Question { op, sent_at: Some(now), is_repeated: before.is_some() });
             let cursor = copies.of.get(&partition).map(|copy| copy.cursor.clone()).unwrap_or_default();
             let ask = Move::CopyAsk { op, partition, cursor, bytes_max };
-            shared.outbox.send(Hold::Now, source, Message::Move(ask));
+            shared.outbox.send(Release::Now, source, Message::Move(ask));
         }
     }
 

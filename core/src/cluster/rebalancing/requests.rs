@@ -12,7 +12,7 @@ use crate::base::time::Time;
 use crate::shared::Shared;
 use crate::shared::effect::Input;
 use crate::shared::message::{Envelope, Message, Refusal};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// How many bytes of requests may wait for a layout, and what each one counts besides its state.
 const EARLY_BYTES_MAX: usize = 16 << 20;
@@ -49,7 +49,7 @@ impl Rebalancing {
         let early = &mut self.early;
         if may_wait && is_early && early.bytes + bytes <= EARLY_BYTES_MAX {
             if early.requests.is_empty() {
-                shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
+                shared.outbox.send(Release::Now, from, Message::LayoutAsk);
             }
             early.version = shared.layout.as_ref().map_or(0, |layout| layout.version);
             early.bytes += bytes;

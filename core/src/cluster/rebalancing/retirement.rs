@@ -18,7 +18,7 @@ use crate::base::time::Time;
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Envelope, Message};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 const RETIRED: &[u8] = b"retired";
 
@@ -99,6 +99,6 @@ pub(crate) fn ask_non_member(shared: &mut Shared, from: Incarnation, envelope: &
     let is_ahead = envelope.layout_version > shared.layout.as_ref().map_or(1, |layout| layout.version);
     let is_non_member = || shared.layout.as_ref().is_none_or(|layout| layout.member(from).is_none());
     if is_ahead && matches!(envelope.message, Message::FenceAsk { .. }) && is_non_member() {
-        shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
+        shared.outbox.send(Release::Now, from, Message::LayoutAsk);
     }
 }

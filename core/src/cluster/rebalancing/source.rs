@@ -14,7 +14,7 @@ use crate::data::part::{DEDUP_RECORDS, RECORD_COST, read_states};
 use crate::data::tree::partition_range;
 use crate::shared::Shared;
 use crate::shared::message::{Message, Move, Refusal};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 pub(crate) fn on_copy_ask(
     store: &dyn Store,
@@ -40,11 +40,11 @@ pub(crate) fn on_copy_ask(
         let part = read_states(store, positions(partition_range(partition, q)), &at, bytes_max)?;
         let Some((states, cursor)) = part else {
             // Release 0.3.0 ignores this, and asks again when its timeout ends.
-            shared.outbox.send(Hold::Now, from, Message::FetchRefused { op, reason: Refusal::Damaged });
+            shared.outbox.send(Release::Now, from, Message::FetchRefused { op, reason: Refusal::Damaged });
             return Ok(());
         };
         Move::CopyGive { op, states, dedup_records: Vec::new(), cursor }
     };
-    shared.outbox.send(Hold::Batch, from, Message::Move(part));
+    shared.outbox.send(Release::AfterSync, from, Message::Move(part));
     Ok(())
 }

@@ -26,7 +26,7 @@ use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Move, Witness};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// How often a question is repeated, each time after twice the wait. It keeps its number, so a late answer counts.
 const REPEATS_MAX: u32 = 3;
@@ -157,7 +157,7 @@ impl Case {
 
     fn ask(&self, shared: &mut Shared, reader: Incarnation) {
         if let Some(question) = self.question(reader).filter(|_| !self.is_proven && may_answer(shared, reader)) {
-            shared.outbox.send(Hold::Now, reader, question);
+            shared.outbox.send(Release::Now, reader, question);
         }
     }
 

@@ -17,7 +17,7 @@ use crate::data::record::Stored;
 use crate::placement::ring::Ring;
 use crate::shared::message::{Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::{Hold, Outbox};
+use crate::shared::outbox::{Outbox, Release};
 
 /// The most unanswered handoffs to one target.
 pub(super) const HANDOFFS_MAX: usize = 64;
@@ -137,7 +137,7 @@ impl Hints {
         for heir in &awaited {
             match *heir == self.me {
                 true => self.own.push(replicate.clone()),
-                false => outbox.send(Hold::Batch, *heir, Message::Replicate(replicate.clone())),
+                false => outbox.send(Release::AfterSync, *heir, Message::Replicate(replicate.clone())),
             }
         }
         let held = self.targets.entry(target).or_default();

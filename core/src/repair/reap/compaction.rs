@@ -25,7 +25,7 @@ use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, PauseReport, Purpose, Reap, Replicate};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// How often the members are asked for their reports.
 const POLL_MS: u64 = 10;
@@ -92,7 +92,7 @@ impl MapCompaction {
             _ => Reap::Pause { op: self.op, key: self.key.clone() },
         };
         for member in shared.other_members() {
-            shared.outbox.send(Hold::Now, member, Message::Reap(message.clone()));
+            shared.outbox.send(Release::Now, member, Message::Reap(message.clone()));
         }
         step
     }
@@ -222,7 +222,7 @@ impl Reaping {
         for reader in
             replica.shared.primaries(replica.shared.partition_of(key)).into_iter().filter(|reader| *reader != me)
         {
-            replica.shared.outbox.send(Hold::Batch, reader, Message::Replicate(copy.clone()));
+            replica.shared.outbox.send(Release::AfterSync, reader, Message::Replicate(copy.clone()));
         }
         Ok(Some(item_hash(&key.storage_key(), encoded.hash)))
     }

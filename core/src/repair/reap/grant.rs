@@ -16,7 +16,7 @@ use crate::repair::hints::Hints;
 use crate::serve::replica::{Replica, load, stored};
 use crate::shared::Shared;
 use crate::shared::message::{Candidate, Mark, Message, PauseReport, Reap};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// Where this node holds states besides its records. A key that is in use is not granted.
 pub(crate) struct InUse<'a> {
@@ -54,8 +54,8 @@ impl Reaping {
             return Ok(());
         }
         let granted = self.grant(replica, in_use, mark, keys)?;
-        let hold = if planted(Bug::FreeBeforeSync) { Hold::Now } else { Hold::Batch };
-        replica.shared.outbox.send(hold, from, Message::Reap(Reap::Free { mark, granted }));
+        let release = if planted(Bug::FreeBeforeSync) { Release::Now } else { Release::AfterSync };
+        replica.shared.outbox.send(release, from, Message::Reap(Reap::Free { mark, granted }));
         Ok(())
     }
 

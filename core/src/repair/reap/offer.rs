@@ -14,7 +14,7 @@ use crate::serve::lead;
 use crate::serve::replica::{Replica, load};
 use crate::shared::Shared;
 use crate::shared::message::{Candidate, Message, Reap};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// The fewest and the most keys that a full offer has. Requests wait while a round is stepped, so offers grow
 /// only with the backlog.
@@ -111,7 +111,7 @@ impl Reaping {
     pub(crate) fn send_offer(&mut self, shared: &mut Shared, keys: Vec<Candidate>) {
         match reap_coordinator(shared).filter(|_| !keys.is_empty()) {
             Some(first) if first != shared.me() => {
-                shared.outbox.send(Hold::Batch, first, Message::Reap(Reap::Offer(keys)))
+                shared.outbox.send(Release::AfterSync, first, Message::Reap(Reap::Offer(keys)))
             }
             _ => self.take_offer(keys),
         }

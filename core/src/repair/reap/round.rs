@@ -15,7 +15,7 @@ use crate::serve::replica::Replica;
 use crate::shared::Shared;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// The most keys of a round, and about how many bytes they may have.
 const KEYS_MAX: usize = 4_096;
@@ -78,7 +78,7 @@ impl Reaping {
         for member in round.awaited.iter().filter(|member| replica.shared.peers.is_reachable(**member)) {
             // Order: the question leaves with the sync of this node's own answer.
             replica.shared.outbox.send(
-                Hold::Batch,
+                Release::AfterSync,
                 *member,
                 Message::Reap(Reap::Ask { mark: round.mark, keys: round.keys.clone() }),
             );
@@ -148,7 +148,7 @@ impl Reaping {
         for member in replica.shared.other_members() {
             let theirs = read_by(replica.shared, member, &keys);
             if !theirs.is_empty() {
-                replica.shared.outbox.send(Hold::Now, member, Message::Reap(Reap::Drop(theirs)));
+                replica.shared.outbox.send(Release::Now, member, Message::Reap(Reap::Drop(theirs)));
             }
         }
         self.drop_dead_writers(replica, read_by(replica.shared, replica.shared.me(), &keys))

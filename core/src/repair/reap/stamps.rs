@@ -26,7 +26,7 @@ use crate::repair::healing::Healing;
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Class, Envelope, Mark, Message, Move, Reap};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 const MARK: &[u8] = b"reap_mark";
 const FLOOR: &[u8] = b"restore_floor";
@@ -244,8 +244,8 @@ impl Reaping {
         self.repeat(ours, from, shared.now().plus(AGAIN_MS));
         shared.outbox.observe(Event::OldMark(from));
         // Order: the questions of the first member wait for its sync, and no refusal may overtake them.
-        let hold = if shared.outbox.synced < shared.outbox.mark_commit { Hold::Batch } else { Hold::Now };
-        shared.outbox.send(hold, from, Message::Reap(Reap::OldMark { op: theirs, mark }));
+        let release = if shared.outbox.synced < shared.outbox.mark_commit { Release::AfterSync } else { Release::Now };
+        shared.outbox.send(release, from, Message::Reap(Reap::OldMark { op: theirs, mark }));
         true
     }
 

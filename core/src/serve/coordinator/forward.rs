@@ -32,7 +32,7 @@ use crate::shared::effect::{Event, Failure, Origin, Put, Reply};
 use crate::shared::forwarded::{decode_forwarded_outcome, decode_forwarded_put, decode_get, encode_get, encode_put};
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 use crate::shared::pace::ROUND_TRIPS_OF_UPDATE;
 
 /// The requests that this node has forwarded, by operation.
@@ -93,7 +93,7 @@ impl Forwards {
         shared.runs(origin, op);
         let message = Message::Forward { op, put: forward.bytes.clone(), remaining_ms: shared.remaining(deadline) };
         shared.outbox.observe(Event::Forwarded(to));
-        shared.outbox.send(Hold::Now, to, message);
+        shared.outbox.send(Release::Now, to, message);
         self.ops.insert(op, forward);
         arm_forward(shared, op, deadline);
     }
@@ -145,7 +145,7 @@ impl Node {
                 leader.incarnation != self.shared.me() || self.shared.not_ready().is_some() || self.shared.is_stopping;
             if is_lost {
                 let why = "it does not lead, or not yet".to_owned();
-                self.shared.respond(origin, Hold::Now, Err(Failure::NotReady(why)));
+                self.shared.respond(origin, Release::Now, Err(Failure::NotReady(why)));
                 return Ok(());
             }
             if let Some(get) = decode_get(&put) {
@@ -158,7 +158,7 @@ impl Node {
         {
             Ok(checked) => checked,
             Err(failure) => {
-                self.shared.respond(origin, Hold::Now, Err(failure));
+                self.shared.respond(origin, Release::Now, Err(failure));
                 return Ok(());
             }
         };
@@ -174,7 +174,7 @@ impl Node {
             let role = Role::Fallback;
             return self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline));
         }
-        self.shared.respond(origin, Hold::Now, Err(Failure::NotResponsible));
+        self.shared.respond(origin, Release::Now, Err(Failure::NotResponsible));
         Ok(())
     }
 
@@ -230,7 +230,7 @@ impl Node {
             }
             reply => reply,
         });
-        self.shared.respond(forward.origin, Hold::Now, outcome);
+        self.shared.respond(forward.origin, Release::Now, outcome);
     }
 
     /// A coordinator may need long for a put, but a live one answers a probe. If the target does
@@ -287,7 +287,7 @@ impl Node {
                 task.may_be_done();
                 self.lead.park(&mut self.shared, *task);
             }
-            _ => self.shared.respond(forward.origin, Hold::Now, Err(failure)),
+            _ => self.shared.respond(forward.origin, Release::Now, Err(failure)),
         }
     }
 }

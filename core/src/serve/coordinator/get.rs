@@ -40,7 +40,7 @@ use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Reply};
 use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 use damage::Damage;
 use reserve::Reserve;
 
@@ -187,7 +187,7 @@ impl Node {
         let r = match r {
             Ok(r) => r,
             Err(failure) => {
-                self.shared.respond(Origin::Client(token), Hold::Now, Err(failure));
+                self.shared.respond(Origin::Client(token), Release::Now, Err(failure));
                 return Ok(());
             }
         };
@@ -196,7 +196,7 @@ impl Node {
             return self.lead.get(&mut replica!(self, store), &mut self.forwards, Origin::Client(token), get, deadline);
         }
         if let Some(why) = needs_leader(&get) {
-            self.shared.respond(Origin::Client(token), Hold::Now, Err(Failure::InvalidArgument(why.to_owned())));
+            self.shared.respond(Origin::Client(token), Release::Now, Err(Failure::InvalidArgument(why.to_owned())));
             return Ok(());
         }
         let is_monotonic = get.mode == ReadMode::Monotonic;
@@ -425,18 +425,18 @@ impl Node {
             return;
         }
         let (key, fold, achieved) = (op.key.clone(), op.fold.clone(), op.quorum.achieved());
-        self.answer(token, Hold::Now, &key, &fold, achieved);
+        self.answer(token, Release::Now, &key, &fold, achieved);
         self.answered.insert(id);
         if let Some(op) = self.fetches.get_mut(&id) {
             op.phase = Phase::Answered;
         }
     }
 
-    fn answer(&mut self, token: u64, hold: Hold, key: &Key, fold: &State, achieved: Achieved) {
+    fn answer(&mut self, token: u64, release: Release, key: &Key, fold: &State, achieved: Achieved) {
         let wall_ms = self.shared.wall_ms();
         if key.is_map() {
             let reply = Reply::Map { entries: map::entries(fold, wall_ms), achieved, was_applied: false, by: None };
-            return self.shared.respond(Origin::Client(token), hold, Ok(reply));
+            return self.shared.respond(Origin::Client(token), release, Ok(reply));
         }
         let mut siblings = fold.live(wall_ms);
         let hides =
@@ -447,21 +447,21 @@ impl Node {
         let context = fold.context();
         let context =
             if context.0.is_empty() { bytes::Bytes::new() } else { context.to_token(self.shared.cluster_id(), key) };
-        self.shared.respond(Origin::Client(token), hold, Ok(Reply::Get { siblings, context, achieved, by: None }));
+        self.shared.respond(Origin::Client(token), release, Ok(Reply::Get { siblings, context, achieved, by: None }));
     }
 
     fn fail_fetch(&mut self, id: u64, failure: Failure) {
         let Some(op) = self.end_fetch(id) else { return };
         match op.reader {
             Reader::Client { token, .. } if !matches!(op.phase, Phase::Answered) => {
-                self.shared.outbox.reply(Hold::Now, token, Err(failure));
+                self.shared.outbox.reply(Release::Now, token, Err(failure));
             }
             Reader::Client { .. } => {}
             // This node may know the put as a retry although the client has not said so.
             Reader::Put(start) if start.put.is_retry => {
-                self.shared.respond(start.origin, Hold::Now, Err(failure.of_retry()))
+                self.shared.respond(start.origin, Release::Now, Err(failure.of_retry()))
             }
-            Reader::Put(start) => self.shared.respond(start.origin, Hold::Now, Err(failure)),
+            Reader::Put(start) => self.shared.respond(start.origin, Release::Now, Err(failure)),
         }
     }
 

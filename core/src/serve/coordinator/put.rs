@@ -39,7 +39,7 @@ use crate::serve::quorum::Quorum;
 use crate::serve::replica::{Local, applied_here, replica};
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 pub(crate) use copies::PutOp;
 use reads::Reads;
 
@@ -94,7 +94,7 @@ impl Node {
         let context = match checked.and_then(|context| self.admission.check_put(&self.shared, &put).map(|()| context)) {
             Ok(context) => context,
             Err(failure) => {
-                self.shared.respond(origin, Hold::Now, Err(failure));
+                self.shared.respond(origin, Release::Now, Err(failure));
                 return Ok(());
             }
         };
@@ -119,10 +119,10 @@ impl Node {
                 self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline))?
             }
             Route::Forward(_) if matches!(origin, Origin::Forwarded { .. }) && !planted(Bug::ForwardsTwice) => {
-                self.shared.respond(origin, Hold::Now, Err(Failure::NotResponsible))
+                self.shared.respond(origin, Release::Now, Err(Failure::NotResponsible))
             }
             Route::Forward(to) => self.forwards.send_put(&mut self.shared, origin, put, to, deadline),
-            Route::Nowhere => self.shared.respond(origin, Hold::Now, Err(unsent(&put))),
+            Route::Nowhere => self.shared.respond(origin, Release::Now, Err(unsent(&put))),
         }
         Ok(())
     }
@@ -192,7 +192,7 @@ impl Node {
                 None => return self.put_minted(store, start, seen, local),
             },
         };
-        self.shared.respond(start.origin, Hold::Batch, Err(failure));
+        self.shared.respond(start.origin, Release::AfterSync, Err(failure));
         Ok(())
     }
 
@@ -260,7 +260,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         if self.shared.now() >= start.deadline {
             let failure = Quorum::new(start.put.w, self.shared.is_sloppy()).failure(true, false);
-            self.shared.respond(start.origin, Hold::Now, Err(failure));
+            self.shared.respond(start.origin, Release::Now, Err(failure));
             return Ok(());
         }
         let (write, held) = ((&start.put, &start.context), &local.record.state);
@@ -269,7 +269,7 @@ impl Node {
         if verdict != Ok(Verdict::Write) {
             self.shared.respond(
                 start.origin,
-                Hold::Batch,
+                Release::AfterSync,
                 verdict.map(|_| start.reply_without_write(self.shared.me())),
             );
             return Ok(());
@@ -283,7 +283,7 @@ impl Node {
             Intent::AddSibling | Intent::Import => start.context = Context::default(),
             Intent::CreateOnly if live.max(live_seen) > 0 => {
                 let failure = Failure::AlreadyExists { siblings: live.max(live_seen) };
-                self.shared.respond(start.origin, Hold::Batch, Err(failure));
+                self.shared.respond(start.origin, Release::AfterSync, Err(failure));
                 return Ok(());
             }
             Intent::CreateOnly | Intent::OverwriteAll => start.context = seen.context(),
@@ -296,7 +296,7 @@ impl Node {
         // Values that nobody sees any more must not fill the cap.
         start.context.join(&local.record.state.expired(wall_ms));
         if let Err(failure) = check_siblings(&self.shared, &start, &local.record.state) {
-            self.shared.respond(start.origin, Hold::Batch, Err(failure));
+            self.shared.respond(start.origin, Release::AfterSync, Err(failure));
             return Ok(());
         }
         let mut payload = start.put.payload(self.shared.wall_ms());
@@ -349,7 +349,7 @@ impl Node {
             Ok(applied) => applied,
             Err(failure) => {
                 let failure = if start.put.is_retry { failure.with_unknown_outcome() } else { failure };
-                self.shared.respond(start.origin, Hold::Batch, Err(failure));
+                self.shared.respond(start.origin, Release::AfterSync, Err(failure));
                 return Ok(());
             }
         };

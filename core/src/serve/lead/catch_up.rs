@@ -18,7 +18,7 @@ use crate::serve::replica::{Replica, load};
 use crate::shared::Shared;
 use crate::shared::message::{Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// How many writes the leader follows up at once.
 const CATCH_UPS_MAX: usize = 4_096;
@@ -123,7 +123,7 @@ impl Lead {
             (Purpose::AntiEntropy, applied::encode(&replica.covered.newest_of(replica.store, &key)?));
         let replicate = Replicate { op: id, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
         for to in &catch_up.missing {
-            replica.shared.outbox.send(Hold::Batch, *to, Message::Replicate(replicate.clone()));
+            replica.shared.outbox.send(Release::AfterSync, *to, Message::Replicate(replicate.clone()));
         }
         arm_catch_up(replica.shared, id, catch_up.since, replicate.state.len());
         self.catch_ups.catch_ups.insert(id, catch_up);

@@ -20,7 +20,7 @@ use crate::serve::coordinator::Forwards;
 use crate::serve::replica::{Replica, load};
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Failure, Get, Origin, Put, ReadMode};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// How long a parked request waits until it is tried again.
 const AGAIN_MS: u64 = 50;
@@ -46,7 +46,7 @@ impl Lead {
         let age_ms = self.age_ms(replica.shared);
         let max_age_ms = get.max_age_ms;
         if max_age_ms > 0 && age_ms.is_none_or(|age| age > max_age_ms.into()) {
-            replica.shared.respond(origin, Hold::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
+            replica.shared.respond(origin, Release::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
             return Ok(());
         }
         let Ok(local) = load(replica.store, &get.key)? else {
@@ -57,7 +57,7 @@ impl Lead {
         let mut reply =
             answer::shown(&get.key, &state, replica.shared.wall_ms(), replica.shared.cluster_id(), achieved);
         *reply.by() = replica.shared.signature(age_ms);
-        replica.shared.respond(origin, Hold::Batch, Ok(reply));
+        replica.shared.respond(origin, Release::AfterSync, Ok(reply));
         Ok(())
     }
 
@@ -80,7 +80,7 @@ impl Lead {
                 self.ask_leader(replica, forwards, Task::new(origin, key, What::Put(Box::new(put), expected), deadline))
             }
             Err(error) => {
-                replica.shared.respond(origin, Hold::Now, Err(Failure::BadContext(error.0.to_owned())));
+                replica.shared.respond(origin, Release::Now, Err(Failure::BadContext(error.0.to_owned())));
                 Ok(())
             }
         }
@@ -118,7 +118,7 @@ impl Lead {
     /// Refuses the requests that wait for a leader, because none will hear this node again.
     pub(crate) fn refuse_parked(&mut self, shared: &mut Shared) {
         for task in std::mem::take(&mut self.parked) {
-            shared.respond(task.origin, Hold::Now, Err(Failure::ShuttingDown { maybe_applied: false }));
+            shared.respond(task.origin, Release::Now, Err(Failure::ShuttingDown { maybe_applied: false }));
         }
     }
 
@@ -132,7 +132,7 @@ impl Lead {
         for task in std::mem::take(&mut self.parked) {
             if now >= task.deadline {
                 let failure = too_late(replica.shared, 0, false).blaming_damage(task.heals_by.is_some());
-                replica.shared.respond(task.origin, Hold::Now, Err(failure));
+                replica.shared.respond(task.origin, Release::Now, Err(failure));
             } else {
                 self.ask_leader(replica, forwards, task)?;
             }
@@ -164,7 +164,7 @@ impl Lead {
         // A member that has returned since the last tick had no part in this refusal.
         let primaries = (self.count_in_contact(shared) as u32).min(needed.saturating_sub(1));
         let failure = Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied: false };
-        shared.respond(task.origin, Hold::Now, Err(failure));
+        shared.respond(task.origin, Release::Now, Err(failure));
     }
 }
 
@@ -177,7 +177,7 @@ pub(crate) fn hand_over(shared: &mut Shared) {
     let leads = shared.leader().is_some_and(|leader| leader.incarnation == shared.me() && !leader.is_unsafe);
     let heir = shared.other_members().into_iter().find(|member: &Incarnation| shared.peers.is_reachable(*member));
     if leads && let Some(heir) = heir {
-        shared.outbox.send(Hold::Now, heir, crate::shared::message::Message::LeadTake);
+        shared.outbox.send(Release::Now, heir, crate::shared::message::Message::LeadTake);
     }
 }
 

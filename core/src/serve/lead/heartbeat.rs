@@ -20,7 +20,7 @@ use crate::base::time::Time;
 use crate::placement::layout::Leader;
 use crate::shared::Shared;
 use crate::shared::message::{LeadTell, Message};
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// How often a node asks.
 const ASK_MS: u64 = 200;
@@ -135,7 +135,7 @@ impl Lead {
             || !self.heartbeats.open.is_empty();
         for to in shared.other_members().into_iter().filter(|to| is_for_all || *to == leader.incarnation) {
             let roots = self.open_roots(root_of, to);
-            shared.outbox.send(Hold::Now, to, Message::LeadAsk { at: now, roots });
+            shared.outbox.send(Release::Now, to, Message::LeadAsk { at: now, roots });
         }
     }
 
@@ -188,7 +188,7 @@ impl Lead {
             (leader.incarnation == shared.me()).then(|| (self.books_of(shared, from), self.lag_of(shared, from)));
         let report = LeadTell { at, hears_leader: self.hears_leader(shared), books, same };
         // Order: the answer waits for the disk. A leader whose disk stands still is not heard.
-        shared.outbox.send(Hold::Batch, from, Message::LeadTell(report));
+        shared.outbox.send(Release::AfterSync, from, Message::LeadTell(report));
     }
 
     /// Names the books of a follower. A restart of the leader opens new ones.

@@ -35,7 +35,7 @@ use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put};
 use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 use ask::unanswered;
 
 /// How many requests may wait for one key.
@@ -102,7 +102,7 @@ impl Lead {
         let queue = self.waiting.entry(task.key.clone()).or_default();
         if queue.len() >= WAITING_MAX {
             let in_flight = WAITING_MAX as u32;
-            replica.shared.respond(task.origin, Hold::Now, Err(Failure::Overloaded { in_flight }));
+            replica.shared.respond(task.origin, Release::Now, Err(Failure::Overloaded { in_flight }));
         } else {
             queue.push_back(task);
             self.waiting_count += 1;
@@ -112,7 +112,7 @@ impl Lead {
 
     fn begin_task(&mut self, replica: &mut Replica, task: Task) -> Result<(), StoreError> {
         if replica.shared.now() >= task.deadline {
-            replica.shared.respond(task.origin, Hold::Now, Err(too_late(replica.shared, 0, false)));
+            replica.shared.respond(task.origin, Release::Now, Err(too_late(replica.shared, 0, false)));
             return self.next_task(replica, &task.key);
         }
         let Some((task, local)) = self.load_or_park(replica, task)? else { return Ok(()) };
@@ -345,7 +345,7 @@ impl Lead {
                 return self.write_new(replica, task, local);
             }
         };
-        replica.shared.respond(task.origin, Hold::Now, outcome);
+        replica.shared.respond(task.origin, Release::Now, outcome);
         self.next_task(replica, &task.key)
     }
 
@@ -354,7 +354,7 @@ impl Lead {
         replica.shared.timers.remove(Owner::Lead.op(id));
         self.own.remove(&op.task.key);
         let failure = unanswered(replica.shared, &op);
-        replica.shared.respond(op.task.origin, Hold::Now, Err(failure));
+        replica.shared.respond(op.task.origin, Release::Now, Err(failure));
         self.next_task(replica, &op.task.key)
     }
 

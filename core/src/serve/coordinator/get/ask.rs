@@ -18,7 +18,7 @@ use crate::node::Node;
 use crate::serve::replica::applied_here;
 use crate::shared::message::{Fetch, Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 impl Node {
     /// Whether a read whose owners are all reachable may begin with R of them. It must have the time to ask
@@ -70,7 +70,7 @@ impl Node {
 
     pub(super) fn ask(&mut self, op: &mut FetchOp, id: u64, to: Incarnation, stands_for: Option<Incarnation>) {
         op.waiting.ask(to, self.shared.now(), stands_for);
-        self.shared.outbox.send(Hold::Now, to, self.question_of(op, id, stands_for));
+        self.shared.outbox.send(Release::Now, to, self.question_of(op, id, stands_for));
     }
 
     /// Asks the next live fallback in place of `owner`, which does not answer. Does nothing if

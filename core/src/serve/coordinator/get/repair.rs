@@ -21,7 +21,7 @@ use crate::serve::replica::replica;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 impl Node {
     /// Fixes the fold, and makes sure that a majority of primaries holds it.
@@ -83,7 +83,7 @@ impl Node {
         op.waiting.ask(node, now, None);
         self.shared.outbox.observe(Event::ReadRepair(node));
         if let Some(repair) = self.open_fetch(id, node) {
-            self.shared.outbox.send(Hold::Batch, node, repair);
+            self.shared.outbox.send(Release::AfterSync, node, repair);
         }
     }
 
@@ -135,7 +135,7 @@ impl Node {
         }
         let (token, achieved) = (*token, achieved.clone());
         if let Some(op) = self.end_fetch(id) {
-            self.answer(token, Hold::Now, &op.key, &op.fold, achieved);
+            self.answer(token, Release::Now, &op.key, &op.fold, achieved);
         }
     }
 
@@ -159,7 +159,7 @@ impl Node {
             let purpose = Purpose::Repair;
             let (hint_for, applied) = (None, Bytes::new());
             let replicate = Replicate { op: 0, key, state, hint_for, remaining_ms: 0, purpose, applied };
-            self.shared.outbox.send(Hold::Batch, *node, Message::Replicate(replicate));
+            self.shared.outbox.send(Release::AfterSync, *node, Message::Replicate(replicate));
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::message::{Message, Purpose, Refusal, Replicate};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// A put whose state is being replicated.
 #[derive(Debug)]
@@ -103,7 +103,7 @@ impl Node {
         };
         // A crash would otherwise lose the dedup record of an increment that lives on in a later sum.
         let counts = put.key.is_map() && map::has_counters(state) && !planted(Bug::CountLeavesBeforeSync);
-        self.send_copies(store, op, state, role, if was_applied || counts { Hold::Batch } else { Hold::Now })
+        self.send_copies(store, op, state, role, if was_applied || counts { Release::AfterSync } else { Release::Now })
     }
 
     /// Gives the put its number, and asks the nodes of its row.
@@ -113,7 +113,7 @@ impl Node {
         mut op: PutOp,
         state: &State,
         role: Role,
-        hold: Hold,
+        release: Release,
     ) -> Result<(), StoreError> {
         let (me, id, primaries) =
             (self.shared.me(), self.shared.outbox.new_op(Owner::Put).number, self.shared.named(op.partition));
@@ -124,7 +124,7 @@ impl Node {
         let mut missing: Vec<Incarnation> = Vec::new();
         for primary in primaries.iter().copied().filter(|p| *p != me) {
             if self.shared.peers.is_reachable(primary) {
-                self.ask_replica(&mut op, id, primary, None, hold);
+                self.ask_replica(&mut op, id, primary, None, release);
             } else {
                 missing.push(primary);
             }
@@ -142,10 +142,10 @@ impl Node {
         self.shared.opened_in_batch(Owner::Put.op(id));
         let is_any_missing = !missing.is_empty();
         for target in missing {
-            self.ask_fallback(store, &mut op, id, target, hold)?;
+            self.ask_fallback(store, &mut op, id, target, release)?;
         }
         if is_any_missing {
-            self.write_last_hopes(&mut op, id, hold);
+            self.write_last_hopes(&mut op, id, release);
         }
         self.puts.insert(id, op);
         self.advance_put(id);
@@ -164,7 +164,7 @@ impl Node {
             self.answered.remove(&id);
             if self.shared.is_former() {
                 if !op.has_replied {
-                    self.shared.respond(op.origin, Hold::Now, Err(op.quorum.failure(false, true)));
+                    self.shared.respond(op.origin, Release::Now, Err(op.quorum.failure(false, true)));
                 }
                 continue;
             }
@@ -182,14 +182,27 @@ impl Node {
                     Err(_) => (op.is_local_pending, op.has_met_damage) = (false, true),
                 }
             }
-            self.send_copies(store, op, &state, if stands_in { Role::Fallback } else { Role::Primary }, Hold::Batch)?;
+            self.send_copies(
+                store,
+                op,
+                &state,
+                if stands_in { Role::Fallback } else { Role::Primary },
+                Release::AfterSync,
+            )?;
         }
         Ok(())
     }
 
-    fn ask_replica(&mut self, op: &mut PutOp, id: u64, to: Incarnation, hint_for: Option<Incarnation>, hold: Hold) {
+    fn ask_replica(
+        &mut self,
+        op: &mut PutOp,
+        id: u64,
+        to: Incarnation,
+        hint_for: Option<Incarnation>,
+        release: Release,
+    ) {
         op.waiting.ask(to, self.shared.now(), hint_for);
-        self.shared.outbox.send(hold, to, self.copy_of(op, id, hint_for));
+        self.shared.outbox.send(release, to, self.copy_of(op, id, hint_for));
     }
 
     /// The request of this put that `to` has not answered, made anew.
@@ -218,13 +231,13 @@ impl Node {
         op: &mut PutOp,
         id: u64,
         target: Incarnation,
-        hold: Hold,
+        release: Release,
     ) -> Result<(), StoreError> {
         while self.shared.now() < op.deadline
             && let Some(node) = op.fallbacks.pop_front()
         {
             if self.shared.peers.is_reachable(node) {
-                self.ask_replica(op, id, node, Some(target), hold);
+                self.ask_replica(op, id, node, Some(target), release);
                 return Ok(());
             }
         }
@@ -241,13 +254,13 @@ impl Node {
 
     /// Sends the state to owners that are suspected, if the put needs them. They count as late from
     /// the start, because their stand-ins have been asked.
-    fn write_last_hopes(&mut self, op: &mut PutOp, id: u64, hold: Hold) {
+    fn write_last_hopes(&mut self, op: &mut PutOp, id: u64, release: Release) {
         if op.has_replied || self.shared.now() >= op.deadline {
             return;
         }
         let here = op.is_local_pending.then_some((self.shared.me(), op.stands_for));
         for owner in self.last_hopes(self.shared.named(op.partition), &op.quorum, &op.waiting, here) {
-            self.ask_replica(op, id, owner, None, hold);
+            self.ask_replica(op, id, owner, None, release);
             op.waiting.replace(owner, false);
         }
     }
@@ -302,8 +315,8 @@ impl Node {
     ) -> Result<(), StoreError> {
         let Some(mut op) = self.puts.remove(&id) else { return Ok(()) };
         if let Some(target) = op.waiting.replace(from, is_gone) {
-            self.ask_fallback(store, &mut op, id, target, Hold::Batch)?;
-            self.write_last_hopes(&mut op, id, Hold::Batch);
+            self.ask_fallback(store, &mut op, id, target, Release::AfterSync)?;
+            self.write_last_hopes(&mut op, id, Release::AfterSync);
         }
         self.puts.insert(id, op);
         self.advance_put(id);
@@ -345,7 +358,7 @@ impl Node {
         op.has_replied = true;
         let origin = op.origin;
         self.answered.insert(id);
-        self.shared.respond(origin, Hold::Now, outcome);
+        self.shared.respond(origin, Release::Now, outcome);
     }
 
     pub(crate) fn on_put_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {

@@ -13,7 +13,7 @@ use crate::shared::Shared;
 use crate::shared::effect::Failure;
 use crate::shared::message::{Fetch, Message, Purpose, Refusal, Replicate};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 /// How long to wait before a member that refused is asked again.
 const AGAIN_MS: u64 = 50;
@@ -55,7 +55,7 @@ impl Lead {
     pub(super) fn ask_members(&self, shared: &mut Shared, id: u64) {
         for to in shared.other_members() {
             if let Some(message) = self.open_phase(shared, id, to) {
-                shared.outbox.send(Hold::Now, to, message);
+                shared.outbox.send(Release::Now, to, message);
             }
         }
     }
@@ -133,7 +133,7 @@ impl Lead {
             if task.heals_by.is_some_and(|by| replica.shared.now() >= by) {
                 replica.shared.respond(
                     task.origin,
-                    Hold::Now,
+                    Release::Now,
                     Err(too_late(replica.shared, 0, false).blaming_damage(true)),
                 );
             } else {

@@ -21,7 +21,7 @@ use crate::serve::replica::{Local, Replica};
 use crate::shared::Shared;
 use crate::shared::effect::Intent;
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Hold;
+use crate::shared::outbox::Release;
 
 impl Lead {
     /// Has a majority hold the winner before anything rests on it.
@@ -75,7 +75,7 @@ impl Lead {
             Err(failure) => {
                 replica.shared.respond(
                     task.origin,
-                    Hold::Now,
+                    Release::Now,
                     Err(if put.is_retry { failure.with_unknown_outcome() } else { failure }),
                 );
                 return self.next_task(replica, &task.key);
