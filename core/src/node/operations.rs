@@ -188,14 +188,14 @@ impl Node {
     pub(super) fn repeat_request(&mut self, op: u64, to: Incarnation) {
         let Some(owner) = self.owner_of(op) else { return };
         let request = match owner {
-            Owner::Put => self.open_copy(op, to),
-            Owner::Fetch => self.open_fetch(op, to),
-            Owner::Lead => self.lead.open_phase(&self.shared, op, to),
-            Owner::Forward => self.forwards.open_request(&self.shared, op, to),
-            Owner::List => self.listings.open_question(&self.shared, op, to),
+            Owner::Put => self.pending_copy(op, to),
+            Owner::Fetch => self.pending_fetch(op, to),
+            Owner::Lead => self.lead.pending_phase(&self.shared, op, to),
+            Owner::Forward => self.forwards.pending_request(&self.shared, op, to),
+            Owner::List => self.listings.pending_question(&self.shared, op, to),
             // The next pass sends it again.
             Owner::Handoff => return self.hints.on_refused(op),
-            Owner::Healing => self.healing.open_question(op, to),
+            Owner::Healing => self.healing.pending_question(op, to),
             Owner::Copy | Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => None,
         };
         if let Some(request) = request {

@@ -166,7 +166,7 @@ impl Healing {
     }
 
     /// The question of a case that `to` has not answered.
-    pub(crate) fn open_question(&self, op: u64, to: Incarnation) -> Option<Message> {
+    pub(crate) fn pending_question(&self, op: u64, to: Incarnation) -> Option<Message> {
         self.cases.values().find(|case| case.op == op)?.question(to)
     }
 

@@ -167,7 +167,7 @@ impl Listings {
     }
 
     /// The question of this step that `to` has not answered.
-    pub(crate) fn open_question(&self, shared: &Shared, id: u64, to: Incarnation) -> Option<Message> {
+    pub(crate) fn pending_question(&self, shared: &Shared, id: u64, to: Incarnation) -> Option<Message> {
         let op = self.ops.get(&id).filter(|op| !op.has_heard(to))?;
         Some(Message::Move(Move::ListAsk(Box::new(op.step.question(shared, id)))))
     }

@@ -99,7 +99,7 @@ impl Forwards {
     }
 
     /// The forward that `to` has not answered, made anew. It keeps its number, so it runs only once.
-    pub(crate) fn open_request(&self, shared: &Shared, op: u64, to: Incarnation) -> Option<Message> {
+    pub(crate) fn pending_request(&self, shared: &Shared, op: u64, to: Incarnation) -> Option<Message> {
         let forward = self.ops.get(&op).filter(|forward| forward.to == to)?;
         Some(Message::Forward { op, put: forward.bytes.clone(), remaining_ms: shared.remaining(forward.deadline) })
     }

@@ -125,7 +125,7 @@ impl Node {
     }
 
     /// The request of this read that `to` has not answered.
-    pub(crate) fn open_fetch(&self, id: u64, to: Incarnation) -> Option<Message> {
+    pub(crate) fn pending_fetch(&self, id: u64, to: Incarnation) -> Option<Message> {
         let op = self.fetches.get(&id)?;
         let asked = op.waiting.asked(to)?;
         if !matches!(op.phase, Phase::Repairing { .. }) || !op.shown.contains_key(&to) {

@@ -82,7 +82,7 @@ impl Node {
         }
         op.waiting.ask(node, now, None);
         self.shared.outbox.observe(Event::ReadRepair(node));
-        if let Some(repair) = self.open_fetch(id, node) {
+        if let Some(repair) = self.pending_fetch(id, node) {
             self.shared.outbox.send(Release::AfterSync, node, repair);
         }
     }

@@ -206,7 +206,7 @@ impl Node {
     }
 
     /// The request of this put that `to` has not answered, made anew.
-    pub(crate) fn open_copy(&self, id: u64, to: Incarnation) -> Option<Message> {
+    pub(crate) fn pending_copy(&self, id: u64, to: Incarnation) -> Option<Message> {
         let op = self.puts.get(&id)?;
         Some(self.copy_of(op, id, op.waiting.asked(to)?.stands_for))
     }

@@ -54,14 +54,14 @@ impl Lead {
     /// Asks all members that have not answered yet.
     pub(super) fn ask_members(&self, shared: &mut Shared, id: u64) {
         for to in shared.other_members() {
-            if let Some(message) = self.open_phase(shared, id, to) {
+            if let Some(message) = self.pending_phase(shared, id, to) {
                 shared.outbox.send(Release::Now, to, message);
             }
         }
     }
 
     /// The request of this phase that `to` has not answered.
-    pub(crate) fn open_phase(&self, shared: &Shared, id: u64, to: Incarnation) -> Option<Message> {
+    pub(crate) fn pending_phase(&self, shared: &Shared, id: u64, to: Incarnation) -> Option<Message> {
         let op = self.ops.get(&id).filter(|op| !op.has_heard(to))?;
         let (key, remaining_ms) = (op.task.key.clone(), shared.remaining(op.task.deadline));
         Some(match &op.phase {
