@@ -241,7 +241,7 @@ impl Lead {
         }
         if now >= op.again {
             op.again = op.phase.again_at(replica.shared);
-            self.miss_silent(replica.shared, id);
+            self.record_timeouts(replica.shared, id);
             self.ask_members(replica.shared, id);
         }
         if let Some(op) = self.ops.get(&id) {

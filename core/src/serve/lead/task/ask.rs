@@ -102,7 +102,7 @@ impl Lead {
     }
 
     /// Notes which members have not answered an operation in time.
-    pub(super) fn miss_silent(&self, shared: &mut Shared, id: u64) {
+    pub(super) fn record_timeouts(&self, shared: &mut Shared, id: u64) {
         let since = Time(shared.now().0.saturating_sub(shared.settings.replica_timeout_ms));
         let Some(op) = self.ops.get(&id) else { return };
         for member in shared.other_members().into_iter().filter(|member| !op.has_heard(*member)) {
