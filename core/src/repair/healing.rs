@@ -45,7 +45,7 @@ const LOOK_MS: u64 = 50;
 /// The pause after a failed case doubles so often, and so does the timeout on a slow link.
 const DOUBLINGS_MAX: u32 = 6;
 const VERDICTS_MAX: usize = 65_536;
-const URGED_MAX: usize = 1_024;
+const PRIORITIZED_MAX: usize = 1_024;
 const ORDERS_MAX: usize = 16;
 const LISTED_MAX: usize = 1_000;
 
@@ -55,7 +55,7 @@ pub(crate) struct Healing {
     cases: BTreeMap<RecordId, Case>,
     verdicts: BTreeMap<RecordId, Verdict>,
     /// The records for which requests wait.
-    urged: BTreeSet<RecordId>,
+    prioritized: BTreeSet<RecordId>,
     orders: Vec<Order>,
     /// Where and when the next look at the damaged entries begins, and how many they were at the last one.
     cursor: RecordId,
@@ -86,9 +86,9 @@ struct Order {
 
 impl Healing {
     /// A request has met this damaged record, so its case comes first.
-    pub(crate) fn urge(&mut self, id: RecordId) {
-        if self.urged.len() < URGED_MAX {
-            self.urged.insert(id);
+    pub(crate) fn prioritize(&mut self, id: RecordId) {
+        if self.prioritized.len() < PRIORITIZED_MAX {
+            self.prioritized.insert(id);
         }
     }
 
@@ -123,7 +123,7 @@ impl Healing {
     /// The records for which a case should begin now.
     pub(crate) fn due(&mut self, store: &dyn Store, shared: &Shared) -> Vec<Entry> {
         let ordered = self.orders.iter().flat_map(|order| order.left.keys().take(2 * CASES_MAX).copied());
-        let wanted = std::mem::take(&mut self.urged).into_iter().chain(ordered);
+        let wanted = std::mem::take(&mut self.prioritized).into_iter().chain(ordered);
         let mut wanted: Vec<Entry> = wanted.filter_map(|id| store.entry(id)).collect();
         let (count, now, mut looked) = (store.damaged_count(), shared.now(), Vec::new());
         if std::mem::replace(&mut self.count, count) != count || now >= self.look_at {
@@ -195,7 +195,7 @@ impl Healing {
             match case.judge(shared, self.orders.iter().find_map(|order| order.left.get(&id).copied())) {
                 Outcome::Open(case) => drop(self.cases.insert(id, *case)),
                 Outcome::Cured(cure) => cures.push(cure),
-                Outcome::Outdated => self.urge(id),
+                Outcome::Outdated => self.prioritize(id),
                 Outcome::Failed(waits_for) => self.fail(shared, id, waits_for),
             }
         }
@@ -327,7 +327,7 @@ impl Observer for Healing {
     }
 
     fn on_damaged_needed(&mut self, id: RecordId) {
-        self.urge(id);
+        self.prioritize(id);
     }
 }
 

@@ -214,7 +214,7 @@ impl Node {
             true => match stored(store, &fetch.key)? {
                 Ok(stored) => stored.map_or((0, Bytes::new()), |stored| (stored.hash, stored.state)),
                 Err(entry) => {
-                    self.healing.urge(entry.id);
+                    self.healing.prioritize(entry.id);
                     let refusal = Message::FetchRefused { op: fetch.op, reason: Refusal::Damaged };
                     self.shared.outbox.send(Release::Now, from, refusal);
                     return Ok(());

@@ -80,7 +80,7 @@ impl<'a> Replica<'a> {
         };
         let is_same = item_hash(&key.storage_key(), incoming.hash()) == entry.description.item_hash;
         if !is_same || self.admission.log.admit(key, incoming.size()).is_err() {
-            self.urge_healing(entry.id);
+            self.prioritize_healing(entry.id);
             return Ok(Err(entry));
         }
         self.discard_damaged(self.shared.partition_of(key), entry, Event::RecordHealed);
@@ -209,7 +209,7 @@ impl<'a> Replica<'a> {
     }
 
     /// Reports that a request waits for this damaged record.
-    pub(crate) fn urge_healing(&mut self, id: RecordId) {
+    pub(crate) fn prioritize_healing(&mut self, id: RecordId) {
         self.observers.iter_mut().for_each(|observer| observer.on_damaged_needed(id));
     }
 

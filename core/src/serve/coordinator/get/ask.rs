@@ -152,7 +152,7 @@ impl Node {
         let local = match self.read_local(store, &op.key)? {
             Ok(local) => local,
             Err(entry) => {
-                self.healing.urge(entry.id);
+                self.healing.prioritize(entry.id);
                 op.meet_damage(&self.shared, self.shared.me());
                 return Ok(());
             }

@@ -121,7 +121,7 @@ impl Lead {
             Ok(local) => return Ok(Some((task, local))),
             Err(entry) => entry,
         };
-        replica.urge_healing(entry.id);
+        replica.prioritize_healing(entry.id);
         let key = task.key.clone();
         self.forget(&key);
         // Those that wait for the key go too, without a call within a call for each of them.
