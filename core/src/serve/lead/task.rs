@@ -67,7 +67,7 @@ enum Phase {
     Reading {
         fold: State,
         known_hash: u64,
-        shown: Vec<(Incarnation, u64)>,
+        replies: Vec<(Incarnation, u64)>,
         evidence: Evidence,
         covered: Vec<AppliedPut>,
     },
@@ -141,8 +141,8 @@ impl Lead {
                 None => Vec::new(),
             },
         };
-        let (fold, known_hash, shown, covered) = (local.record.state, local.hash, Vec::new(), Vec::new());
-        let phase = Phase::Reading { fold, known_hash, shown, evidence, covered };
+        let (fold, known_hash, replies, covered) = (local.record.state, local.hash, Vec::new(), Vec::new());
+        let phase = Phase::Reading { fold, known_hash, replies, evidence, covered };
         self.begin_phase(replica.shared, task, phase);
         Ok(())
     }
@@ -166,12 +166,12 @@ impl Lead {
         reply: FetchReply,
     ) -> Result<(), StoreError> {
         let id = reply.op;
-        let Some(Op { task, phase: Phase::Reading { fold, known_hash, shown, evidence, covered }, .. }) =
+        let Some(Op { task, phase: Phase::Reading { fold, known_hash, replies, evidence, covered }, .. }) =
             self.ops.get_mut(&id)
         else {
             return Ok(());
         };
-        if shown.iter().any(|(node, _)| *node == from) {
+        if replies.iter().any(|(node, _)| *node == from) {
             return Ok(());
         }
         let (Ok(applied), Ok(state)) =
@@ -188,7 +188,7 @@ impl Lead {
         evidence.puts.extend(applied.iter().filter(|put| Some(put.request) == request));
         evidence.was_applied |= reply.was_applied;
         covered.extend(applied);
-        shown.push((from, hash));
+        replies.push((from, hash));
         self.decide_if_read(replica, id)
     }
 
@@ -197,8 +197,8 @@ impl Lead {
         let me = shared.me();
         match self.ops.get_mut(&id).map(|op| &mut op.phase) {
             // The decision needs the store, so the next tick makes it.
-            Some(Phase::Reading { known_hash, shown, .. }) => {
-                shown.push((me, *known_hash));
+            Some(Phase::Reading { known_hash, replies, .. }) => {
+                replies.push((me, *known_hash));
                 shared.timers.set(Owner::Lead.op(id), shared.now());
             }
             Some(Phase::Writing { holders, .. }) => {
@@ -252,11 +252,11 @@ impl Lead {
 
     fn decide_if_read(&mut self, replica: &mut Replica, id: u64) -> Result<(), StoreError> {
         let majority = replica.shared.majority_of_members();
-        let is_read = |op: &Op| matches!(&op.phase, Phase::Reading { shown, .. } if shown.len() >= majority);
+        let is_read = |op: &Op| matches!(&op.phase, Phase::Reading { replies, .. } if replies.len() >= majority);
         if !self.ops.get(&id).is_some_and(is_read) {
             return Ok(());
         }
-        let Some(Op { task, phase: Phase::Reading { fold, known_hash, shown, mut evidence, covered }, .. }) =
+        let Some(Op { task, phase: Phase::Reading { fold, known_hash, replies, mut evidence, covered }, .. }) =
             self.ops.remove(&id)
         else {
             return Ok(());
@@ -267,7 +267,7 @@ impl Lead {
             return self.finish_task(replica, task, &fold, Vec::new(), Answer::Refused(failure));
         }
         let local = replica.merge_data(&task.key, local, &fold)?;
-        let holders: Vec<_> = shown.iter().filter(|(_, hash)| *hash == local.hash).map(|(node, _)| *node).collect();
+        let holders: Vec<_> = replies.iter().filter(|(_, hash)| *hash == local.hash).map(|(node, _)| *node).collect();
         let is_settled = holders.len() >= majority;
         let covered = match is_settled && local.hash == known_hash {
             true => Vec::new(),

@@ -44,7 +44,7 @@ impl Op {
 
     fn has_heard(&self, member: Incarnation) -> bool {
         match &self.phase {
-            Phase::Reading { shown, .. } => shown.iter().any(|(known, _)| *known == member),
+            Phase::Reading { replies, .. } => replies.iter().any(|(known, _)| *known == member),
             Phase::Writing { holders, .. } => holders.contains(&member),
         }
     }
@@ -147,7 +147,7 @@ impl Lead {
 /// The failure of a request that gets no answer any more.
 pub(super) fn unanswered(shared: &Shared, op: &Op) -> Failure {
     let failure = match &op.phase {
-        Phase::Reading { shown, .. } => too_late(shared, shown.len(), false),
+        Phase::Reading { replies, .. } => too_late(shared, replies.len(), false),
         Phase::Writing { holders, answer, .. } => {
             too_late(shared, holders.len(), matches!(answer, Answer::Written { .. }))
         }
