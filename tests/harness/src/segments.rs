@@ -13,7 +13,7 @@ pub const SECTOR: usize = 512;
 /// Frames and both copies of the header begin at multiples of this.
 pub const PAGE: usize = 4_096;
 const SEGMENT_HEADER: usize = 40;
-const LEDGER_ENTRY: usize = 16;
+const MANIFEST_ENTRY: usize = 16;
 const FRAME_HEADER: usize = 32;
 /// No frame of a test has more commits than this. It tells a frame from what an earlier use left in a file.
 const COMMITS_MAX: usize = 100_000;
@@ -53,7 +53,7 @@ pub fn open(data: &Path) -> Option<Segment> {
 pub fn sealed(data: &Path) -> Vec<Segment> {
     let header = open(data).map(|open| open.content()).unwrap_or_default();
     let entries = (0..number(&header, 36, 4)).map(|index| {
-        let at = SEGMENT_HEADER + index * LEDGER_ENTRY;
+        let at = SEGMENT_HEADER + index * MANIFEST_ENTRY;
         let path = data.join(format!("log/{:06}.segment", number(&header, at + 12, 4)));
         Segment { sequence: number(&header, at, 8), path, end: number(&header, at + 8, 4) }
     });
@@ -90,7 +90,7 @@ impl Segment {
     /// Its frames, in the order of their writes.
     pub fn frames(&self) -> Vec<Frame> {
         let content = self.content();
-        let header = (SEGMENT_HEADER + LEDGER_ENTRY * number(&content, 36, 4)).next_multiple_of(PAGE);
+        let header = (SEGMENT_HEADER + MANIFEST_ENTRY * number(&content, 36, 4)).next_multiple_of(PAGE);
         let (mut at, mut commit, mut frames) = (2 * header, number(&content, 16, 8).max(1), Vec::new());
         while (commit..commit + COMMITS_MAX).contains(&number(&content, at + 8, 8)) {
             commit = number(&content, at + 8, 8);
