@@ -83,7 +83,7 @@ async fn apply_unless_interrupted(nodes: &[AdminEndpoint], text: &str, experimen
 /// Where the experiment may go on after these answers to its end, and what to do about that.
 fn left_after(cleared: &[Answer<FaultStatus>], experiment: &Experiment) -> Option<String> {
     // A node that answers either has ended the experiment, or does not run it.
-    silent(cleared).map(|names| format!("The experiment may go on at {names}. {}", way_out(experiment)))
+    silent(cleared).map(|names| format!("The experiment may go on at {names}. {}", end_hint(experiment)))
 }
 
 /// The names of the nodes that did not answer, if there are any.
@@ -101,7 +101,7 @@ fn is_unknown(error: &admin::Error) -> bool {
     matches!(error, admin::Error::Call { status, .. } if status.code() == tonic::Code::NotFound)
 }
 
-fn way_out(experiment: &Experiment) -> String {
+fn end_hint(experiment: &Experiment) -> String {
     how_it_ends(&experiment.id, experiment.for_ms, program::command)
 }
 
@@ -133,7 +133,7 @@ pub async fn apply(nodes: &[AdminEndpoint], text: &str, experiment: &Experiment)
     }
     let left = match admin::awake(&answers).is_empty() {
         true => left_after(&answers, experiment).unwrap_or_default(),
-        false => format!("The experiment runs at the others, and is not sent again. {}", way_out(experiment)),
+        false => format!("The experiment runs at the others, and is not sent again. {}", end_hint(experiment)),
     };
     let mut out = format!("experiment {} for {}\n", experiment.id, duration(experiment.for_ms));
     for fault in &experiment.faults {

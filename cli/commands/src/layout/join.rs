@@ -56,7 +56,7 @@ pub async fn add(args: &AddArgs, connector: &Connector, mut view: View) -> Resul
         .hint("Add the others afterwards. Nothing was changed."));
     }
     let preview = order::propose(&view, EditLayoutRequest { dry_run: true, ..request.clone() }).await;
-    preview.map_err(|failure| with_way_out(failure, &view, &nodes))?;
+    preview.map_err(|failure| with_advice(failure, &view, &nodes))?;
     let may_come_later = args.moves.no_wait && keeps_majority(&view, nodes.len());
     for (member, node) in request.newcomers.iter().zip(&nodes) {
         match reach::of_newcomer(&view, node, member).await {
@@ -83,7 +83,7 @@ fn keeps_majority(view: &View, newcomers: usize) -> bool {
 }
 
 /// Adds advice to a refusal, if the newcomers could only join in the place of a member that is down.
-fn with_way_out(failure: Failure, view: &View, nodes: &[Node]) -> Failure {
+fn with_advice(failure: Failure, view: &View, nodes: &[Node]) -> Failure {
     for (at, status) in nodes {
         let Ok(new) = Remote::of(at, status).map(|remote| remote.member(0)) else { continue };
         let addresses = |it: &Member| [&it.client_address, &it.peer_address, &it.admin_address].map(String::clone);
@@ -170,20 +170,20 @@ pub fn check(layout: &Layout, status: &StatusReply) -> Result<(), Failure> {
     };
     let has = flags(with.mode(), with.partitions, with.replication_factor);
     let needs = flags(layout.mode(), layout.partitions, layout.replication_factor);
-    let (why, way_out) = if status.moves.is_none() {
+    let (why, hint) = if status.moves.is_none() {
         (format!("it runs release {}, whose members cannot change", status.version), "Upgrade it.")
     } else if !status.cluster_id.is_empty() && status.cluster_id != layout.cluster_id {
         ("it belongs to another cluster".to_owned(), "Name another node, or start one with an empty directory.")
     } else if !matches!(status.state(), NodeState::Empty | NodeState::Retired) {
-        let way_out = "A node that was removed retires once it reaches most members, so repeat this then. \
+        let hint = "A node that was removed retires once it reaches most members, so repeat this then. \
                        Otherwise start it with an empty directory.";
-        (format!("it is {}, and must be empty or retired", status.state), way_out)
+        (format!("it is {}, and must be empty or retired", status.state), hint)
     } else if has != needs {
         (format!("it was started with {has}, and the cluster needs {needs}"), "Start it with those flags.")
     } else {
         return Ok(());
     };
-    Err(Failure::usage(format!("{name} cannot join: {why}")).hint(format!("{way_out} Nothing was changed.")))
+    Err(Failure::usage(format!("{name} cannot join: {why}")).hint(format!("{hint} Nothing was changed.")))
 }
 
 /// An incarnation for dry runs, in place of one that may not exist yet.

@@ -35,7 +35,7 @@ pub async fn remove(args: &RemoveArgs, view: &View) -> Result<(), Failure> {
     let (lost, leavers): (Vec<u64>, Vec<u64>) = nodes.iter().partition(|node| args.lost || is_empty(**node));
     let request = EditLayoutRequest { lost, accept_loss: args.accept_loss, ..duties(&leavers, Duty::Leave) };
     let preview = propose(view, EditLayoutRequest { dry_run: true, ..request.clone() }).await;
-    preview.map_err(|failure| with_way_out(failure, view, &nodes))?;
+    preview.map_err(|failure| with_advice(failure, view, &nodes))?;
     for absent in view.layout.members.iter().filter(|m| leavers.contains(&m.incarnation) && !view.serves(m.incarnation))
     {
         let (name, lost) = (&absent.name, program::command(&format!("layout remove {} --lost", shell(&absent.name))));
@@ -49,7 +49,7 @@ pub async fn remove(args: &RemoveArgs, view: &View) -> Result<(), Failure> {
 }
 
 /// Adds advice to the refusal of a removal, if the cluster cannot be smaller than it is.
-fn with_way_out(failure: Failure, view: &View, nodes: &[u64]) -> Failure {
+fn with_advice(failure: Failure, view: &View, nodes: &[u64]) -> Failure {
     let layout = &view.layout;
     let (going, staying): (Vec<_>, Vec<_>) = layout.members.iter().partition(|m| nodes.contains(&m.incarnation));
     if !failure.hint.is_empty() || staying.len() >= layout.replication_factor as usize || program::is_plugin() {

@@ -42,14 +42,14 @@ pub(super) async fn follow_kept_credentials(
         }
         return Ok(());
     };
-    let way_out = "Put its newest copy there. Or delete it, and the cluster gets a new CA and new tokens.";
+    let hint = "Put its newest copy there. Or delete it, and the cluster gets a new CA and new tokens.";
     let credentials = ClusterCredentials::from_text(&String::from_utf8_lossy(&file.0))
-        .map_err(|error| Failure::failed(format!("the Secret {name}: {error}")).hint(way_out))?;
+        .map_err(|error| Failure::failed(format!("the Secret {name}: {error}")).hint(hint))?;
     let open = SecuritySpec { mode: credentials.mode(), users: credentials.users(), ..SecuritySpec::default() };
     let mut security = recorded.unwrap_or(open);
     if credentials.ca_generation() < security.ca_generation {
         let message = format!("the Secret {name} is a copy from before the CA was replaced, so nothing was created");
-        return Err(Failure::conflict(message).hint(way_out));
+        return Err(Failure::conflict(message).hint(hint));
     }
     let (then, kept) = (list(&security.users), list(&credentials.users()));
     let message = match chosen.or_else(|| newer(&security, &credentials)) {
