@@ -46,7 +46,7 @@ impl Guard {
 
     /// Ends the guard without any action. Call it when the nodes have ended and the fate of the
     /// directory is decided.
-    pub fn let_go(mut self) {
+    pub fn disarm(mut self) {
         if let Some(mut word) = self.0.stdin.take() {
             let _ = word.write_all(b".");
         }

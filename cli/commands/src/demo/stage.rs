@@ -111,7 +111,7 @@ impl Stage {
                 let _ = timeout(Duration::from_secs(1), process.ended()).await;
             }
         }
-        self.guard.let_go();
+        self.guard.disarm();
         if let Err(failure) = outcome {
             let path = self.directory.keep();
             let hint =

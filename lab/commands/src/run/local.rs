@@ -213,7 +213,7 @@ impl Clusters {
         };
         let _ = own.stop.send(());
         let killed = own.task.await.map_err(|error| Failure::failed(error.to_string()))?;
-        own.guard.let_go();
+        own.guard.disarm();
         if killed.is_empty() {
             let path = own.directory.path().to_owned();
             return own.directory.close().map_err(|error| Failure::io(&path, &error));
@@ -280,7 +280,7 @@ async fn start(manifest: &Manifest, program: &Path, exits: Exits) -> Result<Runn
         Err(failure) => {
             let _ = own.stop.send(());
             let _ = own.task.await;
-            own.guard.let_go();
+            own.guard.disarm();
             let kept = own.directory.keep();
             let hint = format!("{}\nThe nodes' data and logs are in {}", failure.hint, kept.display());
             Err(failure.hint(hint.trim_start().to_owned()))
