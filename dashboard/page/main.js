@@ -4,7 +4,7 @@
 //   panels/  everything around it
 //   tour/    the guided tour
 
-import { part } from "./base/dom.js";
+import { byId } from "./base/dom.js";
 import { ignoreDoubleClicks } from "./base/forms.js";
 import { change, isLive, listen, state } from "./base/state.js";
 import { startWatching } from "./base/watch.js";
@@ -31,8 +31,8 @@ function chooseNode(name) {
 
 function draw() {
   const { snapshot } = state;
-  part("board").toggleAttribute("data-empty", !snapshot);
-  part("board").toggleAttribute("data-old", !isLive());
+  byId("board").toggleAttribute("data-empty", !snapshot);
+  byId("board").toggleAttribute("data-old", !isLive());
   drawHeader();
   drawVerdict();
   if (!snapshot) return;

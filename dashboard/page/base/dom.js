@@ -71,7 +71,7 @@ export function find(id, type) {
  * Returns an element of index.html whose kind does not matter.
  * @param {string} id
  */
-export function part(id) {
+export function byId(id) {
   return find(id, HTMLElement);
 }
 

@@ -1,6 +1,6 @@
 // The keys and bytes of the largest buckets. They are fetched when the tab is opened, and rarely while it stays open.
 
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { command, data, notice, problemNotice } from "../base/pieces.js";
 import { call } from "../base/server.js";
 import { change, isLive } from "../base/state.js";
@@ -26,7 +26,7 @@ export function drawBuckets() {
   }
   if (!isAsking && !document.hidden && isLive() && performance.now() >= dueAt) void ask();
   render(
-    part("bucket-sizes"),
+    byId("bucket-sizes"),
     problem && problemNotice(problem),
     !problem && !sizes && h("p.note", {}, "The nodes are being asked."),
     sizes ? figures(sizes) : [],

@@ -2,7 +2,7 @@
 // A second that nobody observed is a gap in the line. The figures above a chart are the newest ones,
 // or those of the second under the pointer.
 
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { change } from "../base/state.js";
 import { clock, latency, short } from "../base/words.js";
 
@@ -47,7 +47,7 @@ const CHARTS = [
 let pointed = null;
 
 export function startCharts() {
-  const charts = part("charts");
+  const charts = byId("charts");
   charts.addEventListener("pointermove", ({ target, clientX }) => {
     const box = target instanceof Element ? target.closest(".plot")?.getBoundingClientRect() : null;
     pointed = box ? (clientX - box.left) / box.width : null;
@@ -63,7 +63,7 @@ export function startCharts() {
 export function drawCharts({ history, bands, nowMs, nodes }) {
   const minutes = Math.max(1, Math.min(SPANS.length, Math.ceil((nowMs - (history[0]?.atMs ?? nowMs)) / MINUTE_MS)));
   const windowMs = minutes * MINUTE_MS;
-  render(part("history-title"), `The last ${SPANS[minutes - 1]}`);
+  render(byId("history-title"), `The last ${SPANS[minutes - 1]}`);
   const start = nowMs - windowMs;
   const points = history.filter((point) => point.atMs >= start);
   const shownMs = start + (pointed ?? 1) * windowMs;
@@ -73,11 +73,11 @@ export function drawCharts({ history, bands, nowMs, nodes }) {
   const recent = points.slice(-5);
   const areOld = recent.length === 5 && recent.every((p) => p.requests == null) && nodes.every((n) => n.isAnswering);
   render(
-    part("charts"),
+    byId("charts"),
     CHARTS.map((chart) => figure(chart, points, shown, visible, start, windowMs)),
   );
   render(
-    part("charts-note"),
+    byId("charts-note"),
     pointed != null && h("span", {}, `${clock(shownMs)}${band ? ` · ${band.text}` : ""}`),
     pointed == null && areOld && h("span", {}, "These nodes run a release that does not report its requests."),
     pointed == null && visible.length > 0 && h("span.band-key", {}, "fault"),

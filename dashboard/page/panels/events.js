@@ -1,6 +1,6 @@
 // The list of what happened, with the newest event first.
 
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { LEVEL_ICONS, prose } from "../base/pieces.js";
 import { clock } from "../base/words.js";
@@ -21,5 +21,5 @@ export function drawEvents({ events }) {
       h("span", {}, prose(text)),
     ),
   );
-  render(part("events"), items.length > 0 ? items.reverse() : h("li.none", {}, "Nothing has happened yet."));
+  render(byId("events"), items.length > 0 ? items.reverse() : h("li.none", {}, "Nothing has happened yet."));
 }

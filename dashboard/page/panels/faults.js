@@ -2,7 +2,7 @@
 // A consent holds only for the fault for which it was given.
 
 import { colourOf } from "../base/cluster.js";
-import { find, h, part, render } from "../base/dom.js";
+import { byId, find, h, render } from "../base/dom.js";
 import { input, offer, radios, select, showWhen } from "../base/forms.js";
 import { command, consent, notice, problemNotice, prose } from "../base/pieces.js";
 import { previewer } from "../base/preview.js";
@@ -78,7 +78,7 @@ export function drawFaults(snapshot) {
   const { cluster, plans } = snapshot;
   const names = members();
   form.hidden = !cluster.allowsFaults;
-  render(part("no-faults"), !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))));
+  render(byId("no-faults"), !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))));
   showWhen(form, kind.value);
   // A crash happens once, but counts against the quorum for as long as its plan lasts.
   input("fault-seconds").defaultValue = kind.value === "crash" ? "5" : "60";
@@ -86,12 +86,12 @@ export function drawFaults(snapshot) {
   offer(select("victim"), options);
   offer(select("link-from"), options);
   offer(select("link-to"), [["*", "all others"], ...options.filter(([name]) => name !== select("link-from").value)]);
-  render(part("side"), names.map(choice));
+  render(byId("side"), names.map(choice));
   const isOpen = actionTabs.shows("faults") && cluster.allowsFaults;
   const isChoosing = isOpen && kind.value === "cut" && sideA.size > 0;
   state.chosenSides = new Map(isChoosing ? names.map((name) => [name, sideA.has(name) ? "A" : "B"]) : []);
   const circumstances = [plans.map((plan) => plan.id), state.lost?.code];
-  render(part("fault-preview"), previewView(preview(isOpen ? typed() : null, circumstances)));
+  render(byId("fault-preview"), previewView(preview(isOpen ? typed() : null, circumstances)));
   drawPlans(snapshot);
 }
 

@@ -1,7 +1,7 @@
 // The bar at the top: the cluster's name and settings, the age of what is shown, and the switch of the theme.
 
 import { hasLeader } from "../base/cluster.js";
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { change, isLive, snapshotAge, state } from "../base/state.js";
 import { age, count } from "../base/words.js";
@@ -13,7 +13,7 @@ const root = document.documentElement;
 export function startTheme() {
   root.dataset.theme = history.state?.theme ?? "";
   systemIsDark.addEventListener("change", () => change());
-  part("theme").addEventListener("click", () => {
+  byId("theme").addEventListener("click", () => {
     const other = isDark() ? "light" : "dark";
     root.dataset.theme = isDark() === systemIsDark.matches ? other : "";
     history.replaceState({ theme: root.dataset.theme }, "");
@@ -23,19 +23,19 @@ export function startTheme() {
 
 export function drawHeader() {
   const { snapshot } = state;
-  part("theme").setAttribute("aria-pressed", String(isDark()));
-  render(part("theme"), icon(isDark() ? "sun" : "moon"));
+  byId("theme").setAttribute("aria-pressed", String(isDark()));
+  render(byId("theme"), icon(isDark() ? "sun" : "moon"));
   if (!snapshot) return;
   const title = `${snapshot.cluster.name} · driftkv`;
   if (document.title !== title) document.title = title;
-  render(part("cluster-name"), snapshot.cluster.name);
+  render(byId("cluster-name"), snapshot.cluster.name);
   render(
-    part("facts"),
+    byId("facts"),
     facts(snapshot).map((fact) => fact && h("li", {}, fact)),
   );
 
   render(
-    part("freshness"),
+    byId("freshness"),
     isLive()
       ? h("span.live", { "data-heard": snapshot.nodes.some((node) => node.isAnswering) }, "Watching")
       : h("span.tag.critical", {}, icon("clock"), `${age(snapshotAge())} old`),

@@ -1,7 +1,7 @@
 // The form that starts a light load, and the share of its reads that were stale.
 
 import { hasLeader } from "../base/cluster.js";
-import { find, h, part, render } from "../base/dom.js";
+import { byId, find, h, render } from "../base/dom.js";
 import { input, offerQuorums, quorum, select, showWhen } from "../base/forms.js";
 import { command, notice, problemNotice, prose } from "../base/pieces.js";
 import { previewer } from "../base/preview.js";
@@ -35,7 +35,7 @@ export function startLoad() {
 export function drawLoad(snapshot) {
   const { cluster, load } = snapshot;
   form.hidden = !cluster.allowsFaults;
-  render(part("no-load"), !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))));
+  render(byId("no-load"), !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))));
   showWhen(form, hasLeader(snapshot) ? "leader" : "leaderless");
   offerQuorums(select("load-r"), cluster.n, cluster.r);
   offerQuorums(select("load-w"), cluster.n, cluster.w);
@@ -44,13 +44,13 @@ export function drawLoad(snapshot) {
   const outcome = preview(isTyped ? typed() : null, state.lost?.code)?.outcome;
   const line = isRunning ? load?.command : outcome && "ok" in outcome && outcome.ok.command;
   render(
-    part("load-preview"),
+    byId("load-preview"),
     h("button.button.primary", { formnovalidate: isRunning }, isRunning ? "Stop the load" : "Start the load"),
     !isRunning && outcome && "problem" in outcome && problemNotice(outcome.problem),
     failure && h("div", { role: "alert" }, problemNotice(failure)),
     line && command(line),
   );
-  render(part("load-result"), load && result(load));
+  render(byId("load-result"), load && result(load));
 }
 
 /** @returns {LoadOrder} */

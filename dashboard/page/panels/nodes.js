@@ -1,7 +1,7 @@
 // The table of all nodes, and the details of the one that is selected.
 
 import { condition, hintsKept, holdings } from "../base/cluster.js";
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { button, nodeName } from "../base/pieces.js";
 import { change, state } from "../base/state.js";
@@ -19,7 +19,7 @@ export function drawNodes(snapshot) {
   const selected = snapshot.nodes.find((node) => node.name === state.selected);
   const heads = ["Node", "Keys", "Stored"].map((title) => h("th", { scope: "col" }, title));
   render(
-    part("nodes"),
+    byId("nodes"),
     selected && details(selected, snapshot),
     h(
       "table.nodes",
@@ -29,7 +29,7 @@ export function drawNodes(snapshot) {
     ),
     !selected && h("p.note", {}, "Choose a node to see its partitions and details."),
   );
-  if (state.selected && detailed !== state.selected) part("nodes").scrollTop = 0;
+  if (state.selected && detailed !== state.selected) byId("nodes").scrollTop = 0;
   detailed = state.selected;
 }
 
@@ -92,7 +92,7 @@ function details(node, { cluster, nowMs }) {
       {},
       Object.entries(facts).flatMap(([term, value]) => (value ? [h("dt", {}, term), h("dd", {}, value)] : [])),
     ),
-    !part("action-tabs").hidden &&
+    !byId("action-tabs").hidden &&
       h(
         "div.buttons",
         {},

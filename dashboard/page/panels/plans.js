@@ -1,6 +1,6 @@
 // The fault plans that are active, and their end.
 
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { button, command, problemNotice } from "../base/pieces.js";
 import { call } from "../base/server.js";
 import { change, snapshotAge } from "../base/state.js";
@@ -37,7 +37,7 @@ export function drawPlans({ plans, cluster }) {
     ),
   );
   render(
-    part("plans"),
+    byId("plans"),
     failure && problemNotice(failure),
     plans.length > 0 && [
       h("h2", {}, "Active"),

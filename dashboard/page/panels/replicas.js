@@ -1,6 +1,6 @@
 // One card for each node that has to do with the watched key, with what that node holds now.
 
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { command, data, nodeName, notice, problemNotice, prose } from "../base/pieces.js";
 import { state } from "../base/state.js";
@@ -31,7 +31,7 @@ export function drawReplicas({ cluster }) {
   if (!subject) {
     const text =
       "Type a key under Requests. The ring then marks its place, and you see here what each node holds of it.";
-    return render(part("replicas"), h("div.vacant", {}, icon("key"), h("p", {}, text)));
+    return render(byId("replicas"), h("div.vacant", {}, icon("key"), h("p", {}, text)));
   }
   const inspection = inspected?.inspection;
   const old = performance.now() - state.inspectedAt;
@@ -40,7 +40,7 @@ export function drawReplicas({ cluster }) {
   const verdict = inspection && (isOld ? ["plain", "clock", `${age(old)} old`] : AGREEMENTS[inspection.agreement]);
   const where = [subject.bucket && `bucket ${subject.bucket}`, placement && `partition ${placement.partition}`];
   render(
-    part("replicas"),
+    byId("replicas"),
     h(
       "div.subject",
       {},

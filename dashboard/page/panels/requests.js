@@ -2,7 +2,7 @@
 // Like a client, it keeps the context of the last answer, and hands it back with the next write.
 
 import { hasLeader } from "../base/cluster.js";
-import { find, h, part, render } from "../base/dom.js";
+import { byId, find, h, render } from "../base/dom.js";
 import { input, offer, offerQuorums, quorum, radios, select, showWhen } from "../base/forms.js";
 import { button, command, problemNotice } from "../base/pieces.js";
 import { call } from "../base/server.js";
@@ -98,9 +98,9 @@ export function drawRequests(snapshot) {
   );
   offerQuorums(select("r"), cluster.n, bucket?.r ?? cluster.r);
   offerQuorums(select("w"), cluster.n, bucket?.w ?? cluster.w);
-  render(part("context-note"), contextNote(hasLeader(snapshot), bucket?.isLastWriteWins ?? false));
-  part("answer").setAttribute("aria-busy", String(last != null && !last.outcome));
-  render(part("answer"), outcomeView());
+  render(byId("context-note"), contextNote(hasLeader(snapshot), bucket?.isLastWriteWins ?? false));
+  byId("answer").setAttribute("aria-busy", String(last != null && !last.outcome));
+  render(byId("answer"), outcomeView());
 }
 
 function followKey() {
@@ -158,7 +158,7 @@ async function send(request) {
     context = (read ?? written)?.context || null;
   }
   change();
-  queueMicrotask(() => part("answer").children.item(1)?.scrollIntoView({ block: "nearest" }));
+  queueMicrotask(() => byId("answer").children.item(1)?.scrollIntoView({ block: "nearest" }));
   refresh();
 }
 

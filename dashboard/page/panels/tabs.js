@@ -1,6 +1,6 @@
 // The tabs of the two side panels. The arrow keys go from one tab to the next.
 
-import { part } from "../base/dom.js";
+import { byId } from "../base/dom.js";
 import { change } from "../base/state.js";
 
 export const actionTabs = tabs("action-tabs");
@@ -16,7 +16,7 @@ export function markOverflows() {
 
 /** @param {string} id */
 function tabs(id) {
-  const list = part(id);
+  const list = byId(id);
   const buttons = [...list.querySelectorAll("button")];
   const sheets = buttons.map((button) => button.getAttribute("aria-controls") ?? "");
   let open = sheets[0];
@@ -26,7 +26,7 @@ function tabs(id) {
       const isOpen = sheets[index] === open;
       button.setAttribute("aria-selected", String(isOpen));
       button.tabIndex = isOpen ? 0 : -1;
-      part(sheets[index]).hidden = !isOpen || list.hidden;
+      byId(sheets[index]).hidden = !isOpen || list.hidden;
     }
     change();
   }

@@ -1,7 +1,7 @@
 // The one sentence that says whether all is well, and the button that ends all faults.
 // If the page has lost its command, the sentence says that instead, because it then knows nothing of the cluster.
 
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { LEVEL_ICONS, button, prose } from "../base/pieces.js";
 import { NOT_ADMITTED } from "../base/server.js";
@@ -11,9 +11,9 @@ import { heal } from "./plans.js";
 
 export function drawVerdict() {
   const { level, text, advice, command } = currentSentence();
-  part("verdict").dataset.level = level;
+  byId("verdict").dataset.level = level;
   render(
-    part("sentence"),
+    byId("sentence"),
     h("span.sign", {}, icon(LEVEL_ICONS[level])),
     h(
       "div",
@@ -26,7 +26,7 @@ export function drawVerdict() {
   const plans = snapshot && !lost ? snapshot.plans : [];
   const left = Math.max(...plans.map((plan) => plan.remainingMs)) - snapshotAge();
   render(
-    part("disturbed"),
+    byId("disturbed"),
     plans.length > 0 &&
       h("p", {}, icon("bolt"), `${count(plans.length, "fault ends", "faults end")} in ${countdown(left)}`),
     plans.length > 0 && button("button.button.primary", "Heal everything", () => heal(null)),

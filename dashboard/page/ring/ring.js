@@ -2,7 +2,7 @@
 // The nodes are one stop of the Tab key, and the arrow keys go from one to the next.
 
 import { sides as findSides } from "../base/cluster.js";
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { change, state } from "../base/state.js";
 import { count, list } from "../base/words.js";
@@ -18,8 +18,8 @@ import { drawWires, findWires } from "./wires.js";
  * @import { Scene } from "./scene.js"
  */
 
-const stage = part("stage");
-const buttons = part("ring-nodes");
+const stage = byId("stage");
+const buttons = byId("ring-nodes");
 
 let size = 0;
 /** @type {Scene | null} */
@@ -57,15 +57,15 @@ export function drawRing(snapshot) {
   const shown = nodes.find((node) => node.name === (state.pointed ?? state.selected)) ?? null;
   const wires = findWires(snapshot, sides, shown?.name ?? null);
   const first = nodes.find((node) => node.name === stop) ?? nodes[0];
-  render(part("ring-picture"), picture(snapshot, sides, now, wires, shown));
+  render(byId("ring-picture"), picture(snapshot, sides, now, wires, shown));
   render(
     buttons,
     nodes.map((node) =>
       nodeButton(node, snapshot, now, { tabindex: node === first ? 0 : -1, click: () => choose(node.name) }),
     ),
   );
-  render(part("ring-caption"), caption(snapshot, shown));
-  render(part("legend"), legend(snapshot, wires, sides.length, now.form.kind === "disc"));
+  render(byId("ring-caption"), caption(snapshot, shown));
+  render(byId("legend"), legend(snapshot, wires, sides.length, now.form.kind === "disc"));
 }
 
 /**

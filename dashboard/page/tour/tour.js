@@ -2,7 +2,7 @@
 // Each step says what it will do, does it when the person says so, and then says what was observed.
 
 import { hasLeader, sides } from "../base/cluster.js";
-import { h, part, render } from "../base/dom.js";
+import { byId, h, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { button, consent, notice, problemNotice, prose } from "../base/pieces.js";
 import { previewer } from "../base/preview.js";
@@ -33,17 +33,17 @@ const preview = previewer((/** @type {Disturbance} */ order) => call("preview", 
 let progress = null;
 
 export function startTour() {
-  for (const id of ["tour-start", "invitation-accept"]) part(id).addEventListener("click", () => void begin());
-  part("tour").addEventListener("keydown", ({ key }) => key === "Escape" && void leave());
+  for (const id of ["tour-start", "invitation-accept"]) byId(id).addEventListener("click", () => void begin());
+  byId("tour").addEventListener("keydown", ({ key }) => key === "Escape" && void leave());
   window.addEventListener("pagehide", () => void leave());
 }
 
 /** @param {Snapshot} snapshot */
 export function drawTour(snapshot) {
-  part("tour-start").hidden = false;
-  part("invitation").hidden = state.subject != null || obstacle(snapshot) != null;
-  part("tour-start").setAttribute("aria-disabled", String(progress != null));
-  if (!progress) return render(part("tour"));
+  byId("tour-start").hidden = false;
+  byId("invitation").hidden = state.subject != null || obstacle(snapshot) != null;
+  byId("tour-start").setAttribute("aria-disabled", String(progress != null));
+  if (!progress) return render(byId("tour"));
   const now = progress;
   const { steps, index, run, isBusy, observed, failure } = now;
   const step = steps[index];
@@ -61,7 +61,7 @@ export function drawTour(snapshot) {
     change();
   };
   render(
-    part("tour"),
+    byId("tour"),
     h(
       "div.tour-head",
       {},
@@ -117,9 +117,9 @@ async function begin() {
   const now = { steps: story.steps, index: 0, run: null, isBusy: false, observed: null, failure: null };
   progress = now;
   actionTabs.hide(true);
-  part("tour").hidden = false;
+  byId("tour").hidden = false;
   change({ selected: null });
-  queueMicrotask(() => [...part("tour").querySelectorAll("button")].at(-1)?.focus());
+  queueMicrotask(() => [...byId("tour").querySelectorAll("button")].at(-1)?.focus());
   await perform(now, async () => {
     const why = obstacle(snapshot);
     if (why) throw new Stuck(why);
@@ -141,11 +141,11 @@ async function leave() {
   if (!progress) return;
   const { run } = progress;
   progress = null;
-  part("tour").hidden = true;
+  byId("tour").hidden = true;
   actionTabs.hide(false);
   // What a person writes next must not meet the tour's cart.
   if (run) chooseKey("", "");
-  part("tour-start").focus();
+  byId("tour-start").focus();
   await run?.end();
 }
 
