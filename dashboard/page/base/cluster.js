@@ -1,8 +1,8 @@
 // What follows from a snapshot: the sides of a cut, the links that fail besides, and each node's condition.
 // The sides come from what the nodes report, and never from a fault plan. So a real cut shows too.
 
+import { age, count, size } from "./format.js";
 import { snapshotAge, state } from "./state.js";
-import { age, count, size } from "./words.js";
 
 /**
  * @import { Node, Snapshot } from "../api.js"

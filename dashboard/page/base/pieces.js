@@ -2,9 +2,9 @@
 
 import { colourOf } from "./cluster.js";
 import { h } from "./dom.js";
+import { sentence } from "./format.js";
 import { icon } from "./icons.js";
 import { change } from "./state.js";
-import { sentence } from "./words.js";
 
 /**
  * @import { Level, Problem } from "../api.js"

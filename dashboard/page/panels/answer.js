@@ -1,9 +1,9 @@
 // Shows the answer to one request: what came of it, which nodes took part, and the values.
 
 import { h } from "../base/dom.js";
+import { age, count, latency, number } from "../base/format.js";
 import { icon } from "../base/icons.js";
 import { data, nodeName } from "../base/pieces.js";
-import { age, count, latency, number } from "../base/words.js";
 import { entries } from "./held.js";
 
 /**

@@ -1,10 +1,10 @@
 // The keys and bytes of the largest buckets. They are fetched when the tab is opened, and rarely while it stays open.
 
 import { byId, h, render } from "../base/dom.js";
+import { age, count, number, short, size } from "../base/format.js";
 import { command, data, notice, problemNotice } from "../base/pieces.js";
 import { call } from "../base/server.js";
 import { change, isLive } from "../base/state.js";
-import { age, count, number, short, size } from "../base/words.js";
 import { detailTabs } from "./tabs.js";
 
 /** @import { BucketSizes, Problem, Size } from "../api.js" */

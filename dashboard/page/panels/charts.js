@@ -3,8 +3,8 @@
 // or those of the second under the pointer.
 
 import { byId, h, render } from "../base/dom.js";
+import { clock, latency, short } from "../base/format.js";
 import { change } from "../base/state.js";
-import { clock, latency, short } from "../base/words.js";
 
 /**
  * @import { Band, Point, Snapshot } from "../api.js"

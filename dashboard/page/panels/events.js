@@ -1,9 +1,9 @@
 // The list of what happened, with the newest event first.
 
 import { byId, h, render } from "../base/dom.js";
+import { clock } from "../base/format.js";
 import { icon } from "../base/icons.js";
 import { LEVEL_ICONS, prose } from "../base/pieces.js";
-import { clock } from "../base/words.js";
 
 /** @type {number | undefined | null} The newest event that is drawn. Events never change, so only a new one matters. */
 let drawn = null;

@@ -3,13 +3,13 @@
 
 import { colourOf } from "../base/cluster.js";
 import { byId, find, h, render } from "../base/dom.js";
+import { sentence } from "../base/format.js";
 import { input, offer, radios, select, showWhen } from "../base/forms.js";
 import { command, consent, notice, problemNotice, prose } from "../base/pieces.js";
 import { previewer } from "../base/preview.js";
 import { call } from "../base/server.js";
 import { change, state } from "../base/state.js";
 import { refresh } from "../base/watch.js";
-import { sentence } from "../base/words.js";
 import { drawPlans } from "./plans.js";
 import { actionTabs } from "./tabs.js";
 

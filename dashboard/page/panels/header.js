@@ -2,9 +2,9 @@
 
 import { hasLeader } from "../base/cluster.js";
 import { byId, h, render } from "../base/dom.js";
+import { age, count } from "../base/format.js";
 import { icon } from "../base/icons.js";
 import { change, isLive, snapshotAge, state } from "../base/state.js";
-import { age, count } from "../base/words.js";
 
 const systemIsDark = matchMedia("(prefers-color-scheme: dark)");
 const root = document.documentElement;

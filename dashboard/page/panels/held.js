@@ -2,8 +2,8 @@
 
 import { colourOf } from "../base/cluster.js";
 import { h } from "../base/dom.js";
+import { number, size } from "../base/format.js";
 import { SHOWN_MAX, data } from "../base/pieces.js";
-import { number, size } from "../base/words.js";
 
 /** @import { Entry, Held, Write } from "../api.js" */
 

@@ -2,13 +2,13 @@
 
 import { hasLeader } from "../base/cluster.js";
 import { byId, find, h, render } from "../base/dom.js";
+import { count, countdown, number, sentence } from "../base/format.js";
 import { input, offerQuorums, quorum, select, showWhen } from "../base/forms.js";
 import { command, notice, problemNotice, prose } from "../base/pieces.js";
 import { previewer } from "../base/preview.js";
 import { call } from "../base/server.js";
 import { change, snapshotAge, state } from "../base/state.js";
 import { refresh } from "../base/watch.js";
-import { count, countdown, number, sentence } from "../base/words.js";
 import { actionTabs } from "./tabs.js";
 
 /** @import { Load, LoadOrder, Problem, Snapshot } from "../api.js" */

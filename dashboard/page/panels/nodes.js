@@ -2,10 +2,10 @@
 
 import { condition, hintsKept, holdings } from "../base/cluster.js";
 import { byId, h, render } from "../base/dom.js";
+import { age, count, list, number, sentence, short, size } from "../base/format.js";
 import { icon } from "../base/icons.js";
 import { button, nodeName } from "../base/pieces.js";
 import { change, state } from "../base/state.js";
-import { age, count, list, number, sentence, short, size } from "../base/words.js";
 import { prepareFault } from "./faults.js";
 import { sendThrough } from "./requests.js";
 

@@ -1,11 +1,11 @@
 // The fault plans that are active, and their end.
 
 import { byId, h, render } from "../base/dom.js";
+import { countdown, sentence } from "../base/format.js";
 import { button, command, problemNotice } from "../base/pieces.js";
 import { call } from "../base/server.js";
 import { change, snapshotAge } from "../base/state.js";
 import { refresh } from "../base/watch.js";
-import { countdown, sentence } from "../base/words.js";
 import { actionTabs } from "./tabs.js";
 
 /** @type {import("../api.js").Problem | null} Why the last attempt to heal failed. */

@@ -1,10 +1,10 @@
 // One card for each node that has to do with the watched key, with what that node holds now.
 
 import { byId, h, render } from "../base/dom.js";
+import { age, count, list, sentence } from "../base/format.js";
 import { icon } from "../base/icons.js";
 import { command, data, nodeName, notice, problemNotice, prose } from "../base/pieces.js";
 import { state } from "../base/state.js";
-import { age, count, list, sentence } from "../base/words.js";
 import { held, lacking } from "./held.js";
 
 /**

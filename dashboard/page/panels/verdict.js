@@ -2,11 +2,11 @@
 // If the page has lost its command, the sentence says that instead, because it then knows nothing of the cluster.
 
 import { byId, h, render } from "../base/dom.js";
+import { count, countdown } from "../base/format.js";
 import { icon } from "../base/icons.js";
 import { LEVEL_ICONS, button, prose } from "../base/pieces.js";
 import { NOT_ADMITTED } from "../base/server.js";
 import { snapshotAge, state } from "../base/state.js";
-import { count, countdown } from "../base/words.js";
 import { heal } from "./plans.js";
 
 export function drawVerdict() {

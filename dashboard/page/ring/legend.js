@@ -4,7 +4,7 @@ import { h } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { state } from "../base/state.js";
 import { condition, hintsKept } from "../base/cluster.js";
-import { count, number } from "../base/words.js";
+import { count, number } from "../base/format.js";
 
 /**
  * @import { Snapshot } from "../api.js"

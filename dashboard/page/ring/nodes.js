@@ -3,9 +3,9 @@
 
 import { colourOf, condition, hintsKept, holdings } from "../base/cluster.js";
 import { h } from "../base/dom.js";
+import { count, list, short } from "../base/format.js";
 import { icon } from "../base/icons.js";
 import { state } from "../base/state.js";
-import { count, list, short } from "../base/words.js";
 
 /**
  * @import { Node, Snapshot } from "../api.js"

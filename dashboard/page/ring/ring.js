@@ -3,9 +3,9 @@
 
 import { sides as findSides } from "../base/cluster.js";
 import { byId, h, render } from "../base/dom.js";
+import { count, list } from "../base/format.js";
 import { icon } from "../base/icons.js";
 import { change, state } from "../base/state.js";
-import { count, list } from "../base/words.js";
 import { TURN, angleOf, arc, polar } from "./geometry.js";
 import { legend } from "./legend.js";
 import { describe, nodeButton, tagged } from "./nodes.js";

@@ -1,8 +1,8 @@
 // The tour's story without a leader: both sides of a cut take a write, and both writes are kept.
 // Follows Dynamo (SOSP 2007) 4.4 to 4.6. Each dot and vector that it quotes was read from the nodes.
 
+import { list } from "../base/format.js";
 import { command } from "../base/pieces.js";
-import { list } from "../base/words.js";
 import { answerView } from "../panels/answer.js";
 import { dot } from "../panels/held.js";
 import { Stuck, holds, recordOf } from "./run.js";
