@@ -1,7 +1,7 @@
 //! The findings of the judges as metrics: stale reads, returned values, sessions, linearizability,
 //! Gamma and Delta, siblings.
-//! The judges give times in nanoseconds. `staleness.rate` is in real time and
-//! `staleness.causal.rate` by causes. Ages and versions belong to the former.
+//! The judges give times in nanoseconds. `staleness.rate` counts reads that are stale in real time, and
+//! `staleness.causal.rate` causally stale ones. Ages and versions belong to the former.
 //! The percentiles of Gamma are over the clusters that conflict with another. Without a conflict
 //! the greatest is 0, and the percentiles are absent.
 

@@ -19,7 +19,7 @@
 //! must treat a context as opaque, and only `core` has a decoder. Judging with that decoder would
 //! let the judged store interpret its own evidence. A second decoder would bind stored histories to
 //! a format that no client may rely on. Wrong contexts are found by what they do. One that claims
-//! too much makes writes disappear (stale by causes). One that claims too little brings back what
+//! too much makes writes disappear (causally stale). One that claims too little brings back what
 //! was replaced (revived, false siblings).
 //!
 //! Limit: a key that would need more than `BITS_MAX` is not judged.

@@ -8,7 +8,7 @@
 //!   everything that a read misses, the read is counted in `maybe_deleted` and not as stale.
 //! - `v` ended at the latest with the first read that returned it (`unknown`).
 //!
-//! By causes: a read is stale if it misses an acknowledged write that ended before it started. The
+//! Causally, a read is stale if it misses an acknowledged write that ended before it started. The
 //! write is missed if it is not in the causal past (see `causal`) of what the read returned.
 //!
 //! A delete of unknown outcome, or one that was retried, excuses reads of both kinds. Each of its
@@ -96,7 +96,7 @@ pub struct Staleness {
     pub reads: u64,
     /// Stale reads in real time, as for a regular register.
     pub real_time: Stale,
-    /// Stale reads by causes, as for siblings.
+    /// Causally stale reads, as for siblings.
     pub causal: Stale,
     /// Reads that returned a value that nobody wrote.
     pub phantom: u64,
@@ -115,7 +115,7 @@ pub struct Staleness {
     pub revived_shown: Vec<Revived>,
     /// Reads that returned more than one value.
     pub conflicts: u64,
-    /// Keys with too many writes to be judged by causes.
+    /// Keys with too many writes to be judged for causal staleness.
     pub undecided_keys: u64,
 }
 

@@ -54,7 +54,7 @@ pub struct RunVerdict {
     pub value_examples: Vec<Example>,
     /// Stale reads in real time, as for a regular register.
     pub stale_in_real_time: StaleReads,
-    /// Stale reads by causes, as for siblings.
+    /// Causally stale reads, as for siblings.
     pub stale_by_causes: StaleReads,
     /// The session guarantees.
     pub sessions: Sessions,
@@ -87,7 +87,7 @@ pub struct Left {
     /// Nobody knows what else was written to them, so they are judged only for phantom, future and
     /// revived values.
     pub keys_of_others: u64,
-    /// Keys with too many writes to be judged by causes and for sessions.
+    /// Keys with too many writes to be judged for causal staleness and for sessions.
     pub keys_too_large: u64,
     /// The length of a torn last line, which a killed load client leaves.
     pub torn_bytes: u64,

@@ -27,7 +27,7 @@ impl fmt::Display for RunVerdict {
         }
         writeln!(out)?;
         stale(out, "stale in real time", &self.stale_in_real_time)?;
-        stale(out, "stale by causes", &self.stale_by_causes)?;
+        stale(out, "causally stale", &self.stale_by_causes)?;
         if self.values.conflicts > 0 {
             writeln!(
                 out,

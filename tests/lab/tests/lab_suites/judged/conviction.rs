@@ -16,7 +16,7 @@ pub enum By {
     Written,
     /// `fresh`, in real time: a read returned less than the newest write that had ended.
     Stale,
-    /// `fresh`, by causes: a read lacked an acknowledged write that nothing it returned had seen.
+    /// `fresh`, causally: a read lacked an acknowledged write that nothing it returned had seen.
     Missing,
     /// `fresh`: a read returned a value that an acknowledged write had replaced.
     Revived,
@@ -90,7 +90,7 @@ impl fmt::Display for By {
         out.pad(match self {
             By::Written => "written",
             By::Stale => "fresh (in real time)",
-            By::Missing => "fresh (by causes)",
+            By::Missing => "fresh (causally)",
             By::Revived => "fresh (revived)",
             By::OwnWrites => "read-your-writes",
             By::Monotonic => "monotonic-reads",
