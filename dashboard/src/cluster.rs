@@ -23,7 +23,7 @@ pub trait Cluster: Send + Sync {
         Ok(())
     }
 
-    /// Injects `experiment`, whose text is `text`, with all checks and consents of `chaos apply`. It returns when
+    /// Injects `experiment`, whose text is `text`, with all checks and opt-ins of `chaos apply`. It returns when
     /// the experiment has begun or was refused. `members` are the admin ports of the members, under their names.
     fn apply<'a>(&'a self, members: &'a [AdminEndpoint], text: &'a str, experiment: &'a Experiment) -> Work<'a, ()>;
 

@@ -157,7 +157,7 @@ pub enum Command {
     /// Serve a web page that shows the cluster and lets you experiment on it, until Ctrl-C
     ///
     /// The page is for a browser on this machine, and reaches the nodes through port-forwards. Its
-    /// faults go through the annotation, and need the consents of `chaos`. The address that the command
+    /// faults go through the annotation, and need the opt-ins of `chaos`. The address that the command
     /// prints has a secret, which is new at each start. Anyone on this machine who knows it can do what
     /// the page offers, with your rights.
     Dashboard(DashboardArgs),
@@ -167,7 +167,7 @@ pub enum Command {
     /// Inject faults into a cluster for a limited time, and follow them
     ///
     /// The command asks the operator for an experiment, by the annotation
-    /// chaos.driftkv.io/experiment of the KVCluster. Three consents are needed: the operator's
+    /// chaos.driftkv.io/experiment of the KVCluster. Three opt-ins are needed: the operator's
     /// (chart: chaos.enabled=true), the namespace's (label chaos.driftkv.io/allowed=true) and the
     /// KVCluster's (allowFaults: true).
     #[command(subcommand)]

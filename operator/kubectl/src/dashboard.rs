@@ -1,6 +1,6 @@
 //! `kubectl driftkv dashboard`: the dashboard of a KVCluster, through port-forwards that follow its pods.
 //!
-//! Invariants: faults go through the annotation, so the operator's consents hold and the status shows them. The
+//! Invariants: faults go through the annotation, so the operator's opt-ins hold and the status shows them. The
 //! command does not end while it waits for the operator, because a plan that is refused must be taken back.
 //! Not here: serving the page (`driftkv_commands::dashboard`), and the annotation (`chaos/steer.rs`).
 

@@ -40,7 +40,7 @@ pub struct Args {
     #[arg(long, env = "DRIFTKV_OPERATOR_IDENTITY", value_name = "NAME")]
     pub identity: Option<String>,
     /// Allow experiments (annotation chaos.driftkv.io/experiment). This is the first of three
-    /// consents. The others are the label chaos.driftkv.io/allowed=true on the namespace, and
+    /// opt-ins. The others are the label chaos.driftkv.io/allowed=true on the namespace, and
     /// spec.allowFaults
     #[arg(long, env = "DRIFTKV_OPERATOR_ALLOW_CHAOS", action = clap::ArgAction::Set, value_name = "BOOL", num_args = 0..=1,
           require_equals = true, default_missing_value = "true", default_value_t = false)]

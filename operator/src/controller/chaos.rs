@@ -126,7 +126,7 @@ async fn with_scene(
 ) -> Result<ChaosPlan, Error> {
     let annotation = cluster.annotations().get(ANNOTATION_EXPERIMENT).map(String::as_str);
     let recorded = cluster.status.as_ref().and_then(|status| status.chaos.as_ref());
-    // Ending an experiment needs no consent.
+    // Ending an experiment needs no opt-in.
     let missing = if annotation.is_some() { missing(context, cluster, names).await? } else { Vec::new() };
     let members: Vec<String> = (0..cluster.spec.replicas).map(|ordinal| names.node(ordinal)).collect();
     Ok(plan(&Scene {

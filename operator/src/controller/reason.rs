@@ -179,11 +179,11 @@ reasons! {
     ChaosEnding,
     /// The experiment ended because its time was over.
     ChaosEnded,
-    /// The experiment ended early, because the annotation changed or a consent was withdrawn.
+    /// The experiment ended early, because the annotation changed or an opt-in was withdrawn.
     ChaosCleared,
     /// The annotation cannot be read, or names a node that does not exist. Nothing was injected.
     ChaosInvalid,
-    /// A consent is missing, and the message names all that are. Nothing was injected.
+    /// An opt-in is missing, and the message names all that are. Nothing was injected.
     ChaosNotPermitted,
     /// The experiment would cost a quorum, and does not allow that. Nothing was injected.
     ChaosBlastRadius,

@@ -62,7 +62,7 @@ pub enum ChaosPhase {
     Active,
     /// Its time is over.
     Ended,
-    /// The annotation was removed or changed, or a consent was withdrawn.
+    /// The annotation was removed or changed, or an opt-in was withdrawn.
     Cleared,
     /// A node refused it, so it was ended on all nodes.
     Refused,

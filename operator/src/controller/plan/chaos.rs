@@ -45,7 +45,7 @@ pub struct Scene<'a> {
     pub annotation: Option<&'a str>,
     /// The experiment in the status, as it stands on the server.
     pub recorded: Option<&'a ChaosStatus>,
-    /// The consents and other conditions that are missing. Each text says what to do.
+    /// The opt-ins and other conditions that are missing. Each text says what to do.
     pub missing: &'a [String],
     /// The names of all nodes.
     pub members: &'a [String],
