@@ -1,9 +1,16 @@
-//! The *checkpoint* of a busy map says that it has not been idle for `reapAfter`, and which of its
-//! provisional increments are old all the same. It is part of the state, so what a round makes of a map
-//! still follows from the granted hash alone.
+//! The *checkpoint* that a busy map gets before a round of reaping compacts it.
 //!
-//! It is a receipt of a writer that is no node, and the next update covers it like any other. Its name lists the newest
-//! old provisional increment of each actor.
+//! - A *provisional increment* is that of a retry which found no earlier attempt. It is cancelled if that attempt
+//!   turns up. Compaction makes it final, which must wait until it is `reapAfter` old.
+//! - A *receipt* is an item that changes nothing in the map.
+//! - The *granted hash* is the hash of the state that the members agree to compact in a round.
+//!
+//! In a map that has been idle for `reapAfter`, every provisional increment is old enough. A checkpoint marks a map
+//! that has not been idle, and lists the newest increment of each actor that is old enough. It is stored in the
+//! state, so the granted hash covers it, and all replicas compact the map in the same way.
+//!
+//! It is stored as a receipt of a synthetic actor, with the list as its name. The next update covers it like any
+//! other receipt.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;
@@ -13,7 +20,7 @@ use crate::base::codec::Reader;
 use crate::base::id::{Incarnation, RequestId};
 use crate::data::causality::{Actor, Context, Dot, Epoch, Item, Part, State, put_actor, read_actor};
 
-/// No node has a boot 0, and combined counts have the number 0.
+/// The epoch of the synthetic actor. No node has boot 0, and number 0 is taken by the actors of combined counts.
 const EPOCH: Epoch = Epoch { boot: 0, number: 1 };
 
 /// Gives `state` a new checkpoint. `old` covers what the map knew `reapAfter` ago.
