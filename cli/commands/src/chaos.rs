@@ -53,7 +53,7 @@ pub async fn run(command: &ChaosCommand) -> Result<(), Failure> {
     }
 }
 
-/// Fails unless these answers to the end of the experiment `id` show that it has ended everywhere.
+/// Checks the nodes' answers to clearing the experiment `id`. Fails if it may still run at some node.
 pub fn cleared(mut answers: Vec<Answer<FaultStatus>>, id: &str) -> Result<(), Failure> {
     if answers.iter().any(|(_, answer)| answer.is_ok()) {
         // The id is right, so a node that does not know it was away or has restarted.
@@ -73,14 +73,15 @@ async fn apply_unless_interrupted(nodes: &[AdminEndpoint], text: &str, experimen
         (summary, verdict) = &mut applying => return style::print(summary).and(verdict),
         () = signals.next() => style::note(&format!("interrupted; clearing experiment {}", experiment.id)),
     }
-    // Order: the end of an experiment must not overtake its beginning. The answers take a few seconds at most.
+    // Order: wait for the answers to `apply` first, which takes a few seconds at most. Otherwise a node could get
+    // `clear` before `apply`, and would keep the experiment.
     let _ = applying.await;
     let left = left_after(&clear(nodes, &experiment.id).await, experiment);
     Err(Failure::failed("interrupted")
         .hint(left.unwrap_or_else(|| "The experiment is cleared at all nodes.".to_owned())))
 }
 
-/// Where the experiment may go on after these answers to its end, and what to do about that.
+/// A hint that names the nodes which did not answer `clear`, and says how the experiment ends there.
 fn left_after(cleared: &[Answer<FaultStatus>], experiment: &Experiment) -> Option<String> {
     // A node that answers either has ended the experiment, or does not run it.
     silent(cleared).map(|names| format!("The experiment may go on at {names}. {}", end_hint(experiment)))

@@ -54,15 +54,16 @@ impl Guard {
     }
 }
 
-/// Waits for the end of the command that has started this process, then cleans up if that could not.
+/// Waits until the command that started this process ends. Unless that command has disarmed the guard, this
+/// kills its nodes and deletes `directory`.
 pub fn watch(directory: &Path) -> Result<(), Failure> {
     let name = directory.file_name().map(|name| name.as_bytes()).unwrap_or_default();
     if ![LAB_PREFIX, DEMO_PREFIX].iter().any(|prefix| name.starts_with(prefix.as_bytes())) {
         let why = format!("{}: this is not a directory with nodes of a laboratory or a demo", directory.display());
         return Err(Failure::usage(why));
     }
-    let ended_in_order = !matches!(std::io::stdin().read(&mut [0]), Ok(0));
-    if !ended_in_order {
+    let is_disarmed = !matches!(std::io::stdin().read(&mut [0]), Ok(0));
+    if !is_disarmed {
         // Order: kill first, because a running node would write into the directory that is deleted.
         end_all(directory);
         let _ = fs::remove_dir_all(directory);

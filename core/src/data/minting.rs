@@ -13,7 +13,8 @@
 //! - A fallback mints on the merge of its hints. These vanish when they are handed over, so it
 //!   remembers the epoch and the last counter in memory, and reuses the epoch only while the merge
 //!   shows exactly that counter.
-//! - A fresh epoch is one of which the state shows nothing, so a forged context hides no write.
+//! - A fresh epoch is one that the key's state does not mention yet. A forged context may have put a
+//!   future epoch there, and would otherwise cover the new write.
 
 use bytes::Bytes;
 
@@ -45,7 +46,7 @@ pub(crate) struct Minting {
     /// Where the numbers of this boot begin in each term.
     first_number: u64,
     next_epoch: u64,
-    /// The newest term that this node has seen, if nobody votes for leaders.
+    /// The highest term in any write that this node has seen. It matters only if leaders are not elected by vote.
     pub(crate) seen_term: u64,
     pub(crate) fallback: FallbackEpochs,
     /// The newest requests that this node minted for or took from others.
@@ -81,7 +82,7 @@ impl Minting {
         self.seen_term = self.seen_term.max(seen);
     }
 
-    /// Whether a dot of `epoch` was minted by this boot in `term`.
+    /// Whether `actor` is this node in its current boot and in `term`.
     pub(crate) fn is_of(&self, actor: Actor, term: u64) -> bool {
         (actor.incarnation, actor.epoch.boot, term_of(actor.epoch)) == (self.incarnation, self.boot, term)
     }
@@ -181,7 +182,8 @@ impl Minting {
 
 fn last_boot(store: &dyn Store) -> Result<u32, StoreError> {
     let Some(bytes) = store.get(Space::Meta, BOOT)? else { return Ok(0) };
-    let bytes: [u8; 4] = bytes.as_ref().try_into().map_err(|_| StoreError("damaged boot facts".to_owned()))?;
+    let bytes: [u8; 4] =
+        bytes.as_ref().try_into().map_err(|_| StoreError("the stored boot count is damaged".to_owned()))?;
     Ok(u32::from_be_bytes(bytes))
 }
 

@@ -4,8 +4,8 @@
 
 use crate::data::causality::{Dot, Epoch, Payload, State};
 
-/// In clusters with a leader, the number of an epoch begins with the term, so that dots have an order. The
-/// term lasts for 16 million changes of the layout.
+/// In clusters with a leader, the upper 24 bits of an epoch's number hold the term, so that dots sort by term.
+/// That is enough for 16 million changes of the layout.
 pub(super) const TERM_SHIFT: u32 = 40;
 
 /// The term in which the dots of `epoch` were minted; 0 in a leaderless cluster.

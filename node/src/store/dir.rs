@@ -17,7 +17,8 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use super::files::{DB, INCARNATION, LOG, WRITTEN, make, write_whole};
 use super::{LOST, identity};
 
-/// Whoever uses the directory locks this. It begins as a file, and becomes a folder with the log.
+/// The process that uses the directory holds a lock on this. It is a file at first, and is replaced by a folder
+/// when the directory gets a log.
 const LOCK: &str = "LOCK";
 /// A file in that folder, because some tools do not copy an empty one. It is locked too, because network file
 /// systems keep the lock of a folder on one machine.
@@ -94,7 +95,8 @@ impl DataDir {
     }
 
     /// Turns `LOCK` into a folder, which the releases of formats 1 and 2 cannot open. They then end before they touch
-    /// anything. Any later error would make them put the data aside under `--start-anew`.
+    /// anything. They must fail this early, because with `--start-anew` they answer any later error by putting the
+    /// data aside.
     pub(super) fn shut_out_earlier_releases(&self) -> std::io::Result<()> {
         let (lock, draft) = (self.path.join(LOCK), self.path.join("LOCK.new"));
         if !lock.is_dir() {
@@ -155,7 +157,8 @@ pub(super) fn is_shut(path: &Path) -> bool {
     path.join(LOCK).is_dir()
 }
 
-/// Keeps nodes out of the directory `path` without changing it, as far as it has its locks. `None` if a node uses it.
+/// Takes shared locks on those lock files that exist in `path`, so that no node starts there. It creates nothing.
+/// `None` if a node uses the directory.
 pub(super) fn share(path: &Path) -> Option<Vec<File>> {
     let locks = [path.join(LOCK), path.join(LOCK).join(FORMAT)].into_iter().flat_map(File::open);
     locks.map(|lock| (!matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock))).then_some(lock)).collect()

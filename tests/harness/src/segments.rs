@@ -1,6 +1,7 @@
 //! Finds the segments of a node's log, and damages them. `docs/formats.md` describes the files.
 //! It reads the bytes itself and checks no checksum, so a mistake in the log's own code cannot hide here.
-//! The node must be stopped or frozen while a test damages its files, because it uses them again.
+//! A running node reuses its segment files, so it must be stopped or frozen while a test damages them.
+//! The *manifest* in a segment's header lists the other segments of the log.
 
 use std::fs::{self, File};
 use std::io::Read;

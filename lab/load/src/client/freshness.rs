@@ -2,11 +2,11 @@
 //! the real-time rule of `driftkv_judge::judges::staleness`, which judges the whole history
 //! afterwards.
 //!
-//! A read is stale if a newer write of its key was acknowledged before the read was sent. Newer
-//! means that the write was sent after the newest value of the answer was acknowledged, or returned
-//! by a read. Only real time counts here, not contexts. Of several siblings, the one that was over
-//! last counts. For an empty answer, the last delete counts. A delete may remove every value that
-//! was sent before the delete was over.
+//! A write is *over* when it is acknowledged or when a read returns it, whichever comes first. A
+//! read is stale if a newer write of its key was acknowledged before the read was sent. A write is
+//! newer if it was sent after the write of the returned value was over. Only real time counts here,
+//! not contexts. Of several siblings, the one that was over last counts. For an empty answer, the
+//! last delete counts. A delete may remove every value that was sent before the delete was over.
 //!
 //! Limits: only the first keys of a run are followed, and only the last writes of each. A read that
 //! returns an older value counts as stale only if that is certain. Reads that return values of
@@ -54,8 +54,8 @@ struct Write {
     /// When the write was acknowledged. `None` if it is still under way or its outcome is unknown.
     end_ns: Option<u64>,
     is_unknown: bool,
-    /// When the first read ended that returned the write. It was over by then, whenever it was
-    /// acknowledged.
+    /// The end of the first read that returned this write. The write had taken effect by then, even
+    /// if it was acknowledged later.
     first_read_ns: Option<u64>,
 }
 
@@ -145,8 +145,8 @@ impl Key {
         }
     }
 
-    /// When the write `id` was over: when it was acknowledged, or when the first read ended that
-    /// returned it. One of them ended at `read_ns`.
+    /// Records that a read which ended at `read_ns` returned the write `id`. Returns the time at
+    /// which that write was over.
     fn end_of(&mut self, id: ValueId, read_ns: u64) -> u64 {
         let Some(write) = self.writes.iter_mut().find(|write| write.id == id) else { return self.forgotten_end_ns };
         let first_ns = write.first_read_ns.map_or(read_ns, |first_ns| first_ns.min(read_ns));
@@ -154,7 +154,8 @@ impl Key {
         write.end_ns.map_or(first_ns, |end_ns| end_ns.min(first_ns))
     }
 
-    /// When the last delete that had begun by `read_ns` was over, or `None` if there was none.
+    /// The latest end among the deletes that were sent by `read_ns`, including forgotten ones. `None`
+    /// if there were no such deletes.
     fn deletes_over(&self, read_ns: u64) -> Option<u64> {
         self.last_delete(read_ns).max(self.was_deleted.then_some(self.forgotten_end_ns))
     }

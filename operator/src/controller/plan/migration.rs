@@ -120,7 +120,7 @@ pub(super) fn next(inputs: &Inputs<'_>, is_at_rest: bool) -> Option<Migrating> {
                     false => release(kept),
                 }
             }
-            // The class was changed again, because it provides no volume.
+            // The new claim got no volume from its StorageClass, and the spec now names yet another class.
             Some(claim) if !claim.is_bound && is_due(claim) && is_calm && volumes::is_prepared(inputs) => {
                 let pod = inputs.observed.pods.get(&kept.ordinal)?;
                 wait_for_finalizers(inputs, claim).unwrap_or_else(|| give_up(claim, pod))
@@ -168,7 +168,8 @@ fn begin(
     if let Some(why) = rollout::obstacle(inputs, ordinal) {
         return wait(&why);
     }
-    // Order: an empty node replaces its member only if the status has the old claim.
+    // Order: the status must record the UID of the old claim first. Otherwise the operator could not tell later
+    // that the claim was replaced, and would not let the empty node take the place of its member.
     if !lost::is_dispensable(inputs, ordinal) || lost::recorded_claim_uid(inputs, ordinal).as_ref() != Some(&claim.uid)
     {
         return wait("it is not known yet that the other nodes can replace it");

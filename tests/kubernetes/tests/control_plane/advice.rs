@@ -60,7 +60,8 @@ async fn quota(client: &Client) {
     settle(&site).await;
 }
 
-/// The API server names only the class, because it asks the quota later.
+/// Both the StorageClass and a quota forbid the growth. The API server checks the class first and names only
+/// that, but the operator must report the quota too.
 async fn quota_behind_a_class(client: &Client) {
     let mut site = TestCluster::new(client, "quota-and-class").await;
     site.create_with(IMAGES[0], json!({"storage": {"className": "rigid"}})).await;

@@ -32,7 +32,7 @@ impl Op {
         Some((&self.task.key, state))
     }
 
-    /// Whether too many members have stayed damaged for a majority.
+    /// Whether the time for healing is over, and the members with an intact record are too few for a majority.
     pub(super) fn is_blocked(&self, shared: &Shared) -> bool {
         self.task.heals_by.is_some_and(|by| shared.now() >= by)
             && shared.other_members().len() + 1 < shared.majority_of_members() + self.count_damaged()
@@ -78,7 +78,8 @@ impl Lead {
                 })
             }
             Phase::Writing { encoded, applied, is_new, .. } => {
-                // A full follower takes a repair. Otherwise a value that only the leader has would block its key.
+                // A follower with a full disk refuses puts but accepts repairs. So what adds no data is sent as a
+                // repair. Otherwise a value that only the leader has would block its key.
                 let purpose = if *is_new || op.task.what.adds_bytes() { Purpose::Put } else { Purpose::Repair };
                 let (state, applied) = (encoded.clone(), applied.clone());
                 Message::Replicate(Replicate { op: id, key, state, hint_for: None, remaining_ms, purpose, applied })
@@ -124,7 +125,7 @@ impl Lead {
         replica.prioritize_healing(entry.id);
         let key = task.key.clone();
         self.forget(&key);
-        // Those that wait for the key go too, without a call within a call for each of them.
+        // The requests that wait for this key are parked too. A loop does that, to avoid deep recursion.
         let waiting = self.waiting.remove(&key).unwrap_or_default();
         self.waiting_count -= waiting.len();
         self.busy.remove(&key);

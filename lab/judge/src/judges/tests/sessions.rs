@@ -17,10 +17,11 @@ fn check(key: &Key) -> Sessions {
     sessions::check(&CheckedHistory { keys: vec![key.clone()], ..CheckedHistory::default() }, &Always)
 }
 
-/// The causal past of `values`, by its definition: each value, what its writer had read, and so on. A write
-/// that replaced everything has seen what began before it ended, or anything if it was retried. It
-/// ended at the latest with the first read that returned it. By way of its context, a write has
-/// seen nothing that began later than itself. `certain` follows only what was really read.
+/// The causal past of `values`, by its definition: each value, the values that its writer had read, and so on.
+/// - An overwrite may have seen every write that began before it ended. It ended at the latest with the first read
+///   that returned it. If it was retried, it may have seen any write.
+/// - A write that has read an overwrite inherits only those of these writes that began no later than itself.
+/// - With `certain`, only what was really read is followed.
 pub(super) fn closure(key: &Key, values: impl Iterator<Item = Value>, certain: bool) -> BTreeSet<Value> {
     let (mut causal_past, mut followed) = (BTreeSet::new(), BTreeSet::new());
     let mut left: Vec<(Value, i64)> = values.map(|value| (value, NEVER)).collect();
@@ -65,7 +66,8 @@ fn reads(key: &Key) -> impl Iterator<Item = (&Operation, &[Value])> {
     })
 }
 
-/// The starts of the deletes that may have removed anything at one moment, in ascending order.
+/// The start times of the deletes of everything that got no answer or were retried, in ascending order. A retried
+/// one is listed twice. Each entry can excuse one loss.
 pub(super) fn indeterminate_deletes(key: &Key) -> Vec<i64> {
     let is_indeterminate = |(id, write): &(Value, &Operation)| is_indeterminate(key, *id, write);
     let starts = |(id, write): (Value, &Operation)| vec![write.start; if key.is_repeated(id) { 2 } else { 1 }];
@@ -263,7 +265,7 @@ fn one_that_replaced_everything_has_seen_nothing_that_began_after_it_had_ended()
 
 /// A retried overwrite may be applied again after the write that it hides.
 #[test]
-fn what_is_missed_for_a_write_that_was_sent_again_is_missed_for_a_reason() {
+fn a_retried_overwrite_excuses_a_read_that_misses_a_later_write() {
     let everything = |process: u32, id: u32, start: i64| Operation {
         did: OpKind::Replace { id: Value(id), is_delete: false, covers: Covers::Everything },
         ..put(process, id, &[], start)

@@ -38,7 +38,7 @@ fn an_operator_that_dies_before_it_wrote_what_it_did_finds_it_done() {
 }
 
 #[test]
-fn one_that_one_node_refuses_is_ended_at_all() {
+fn an_experiment_that_one_node_refuses_is_cleared_at_the_other_nodes() {
     let mut fixture = Fixture::new(DELAY);
     fixture.reconcile();
     for act in &fixture.reconcile().acts[..4] {
@@ -142,7 +142,7 @@ fn a_kill_is_written_down_with_its_uid_before_it_is_done_and_done_once() {
 }
 
 #[test]
-fn a_pod_that_was_made_after_its_killer_was_written_down_lives() {
+fn a_recorded_kill_spares_a_newer_pod_of_the_same_name() {
     let mut fixture = Fixture::new(CRASH);
     fixture.reconcile();
     fixture.advance(10);
