@@ -47,7 +47,8 @@ pub struct WriteArgs {
     /// Replicas that must have the write on disk [default: the W of the bucket or the cluster]
     #[arg(short, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub w: Option<u32>,
-    /// Replicas that must answer first, for the intents that read [default: the R of the bucket or the cluster]
+    /// Replicas to read before writing, with an --intent that reads first, such as overwrite-all
+    /// [default: the R of the bucket or the cluster]
     #[arg(short, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub r: Option<u32>,
     /// Context that an earlier `get` or `put` of this key printed, or `-` to read it from stdin. The

@@ -47,8 +47,8 @@ pub enum LayoutCommand<C: ClapArgs> {
     },
     /// Make running, empty nodes members, and move their share of the partitions to them
     ///
-    /// The members first compare its settings with theirs, and try its peer address. A node that was removed
-    /// earlier starts anew. On Kubernetes, use `kubectl scale` instead.
+    /// The members first check that each new node has the same settings, and that they can reach its peer address.
+    /// A node that was removed earlier rejoins with an empty data directory. On Kubernetes, use `kubectl scale` instead.
     Add {
         #[command(flatten)]
         args: AddArgs,
@@ -130,7 +130,7 @@ pub struct SetArgs {
     /// Where operators reach it
     #[arg(long, value_name = "HOST:PORT", group = "changes")]
     pub admin_address: Option<String>,
-    /// Change only this version. If the layout has another one and differs, the command fails
+    /// Fail if the layout is not at this version, unless it already has the requested values
     #[arg(long, value_name = "VERSION", value_parser = clap::value_parser!(u64).range(1..))]
     pub expected_version: Option<u64>,
     #[command(flatten)]
@@ -201,8 +201,8 @@ pub struct MoveArgs {
     /// Show what would move and how long that would take, and change nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Return once the members have agreed. The partitions move all the same, as after Ctrl-C. For `add` and
-    /// `set`, a peer address that does not answer yet is then only a warning, if a majority serves without it
+    /// Return as soon as the members have agreed, while the partitions move in the background. `add` and `set`
+    /// then only warn of a peer address that does not answer yet, provided that the other nodes are a majority
     #[arg(long)]
     pub no_wait: bool,
     /// Stop waiting after this time, with exit code 4 [default: no limit]
