@@ -48,7 +48,8 @@ pub enum LayoutCommand<C: ClapArgs> {
     /// Make running, empty nodes members, and move their share of the partitions to them
     ///
     /// The members first check that each new node has the same settings, and that they can reach its peer address.
-    /// A node that was removed earlier rejoins with an empty data directory. On Kubernetes, use `kubectl scale` instead.
+    /// A node that was removed earlier rejoins with an empty data directory. On Kubernetes, use `kubectl scale`
+    /// instead.
     Add {
         #[command(flatten)]
         args: AddArgs,
