@@ -166,7 +166,7 @@ const (
 	ErrorCode_ERROR_CODE_CONFLICT ErrorCode = 15 // ABORTED
 	// The cluster has a leader, and the data of this node may be older than `max_age_ms`.
 	ErrorCode_ERROR_CODE_TOO_OLD ErrorCode = 16 // UNAVAILABLE
-	// The cluster is closed, and the caller lacks TLS or a valid token.
+	// The cluster is secured, and the caller lacks TLS or a valid token.
 	ErrorCode_ERROR_CODE_UNAUTHENTICATED ErrorCode = 17 // UNAUTHENTICATED
 	// The user has no right to do this. The message names the user, the right and the bucket.
 	ErrorCode_ERROR_CODE_PERMISSION_DENIED ErrorCode = 18 // PERMISSION_DENIED

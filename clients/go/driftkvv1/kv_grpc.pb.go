@@ -35,7 +35,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Served on the client port (7400). Any node coordinates any key. A closed cluster needs TLS, and the
+// Served on the client port (7400). Any node coordinates any key. A secured cluster needs TLS, and the
 // metadata `authorization: Bearer TOKEN`.
 type KvClient interface {
 	// Reads one key from R replicas. Returns every live sibling and one context. A key may have many
@@ -158,7 +158,7 @@ func (c *kvClient) GetRing(ctx context.Context, in *RingRequest, opts ...grpc.Ca
 // All implementations must embed UnimplementedKvServer
 // for forward compatibility.
 //
-// Served on the client port (7400). Any node coordinates any key. A closed cluster needs TLS, and the
+// Served on the client port (7400). Any node coordinates any key. A secured cluster needs TLS, and the
 // metadata `authorization: Bearer TOKEN`.
 type KvServer interface {
 	// Reads one key from R replicas. Returns every live sibling and one context. A key may have many

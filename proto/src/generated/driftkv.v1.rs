@@ -606,7 +606,7 @@ pub enum ErrorCode {
     ///
     /// UNAVAILABLE
     TooOld = 16,
-    /// The cluster is closed, and the caller lacks TLS or a valid token.
+    /// The cluster is secured, and the caller lacks TLS or a valid token.
     ///
     /// UNAUTHENTICATED
     Unauthenticated = 17,
@@ -681,7 +681,7 @@ pub mod kv_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Served on the client port (7400). Any node coordinates any key. A closed cluster needs TLS, and the
+    /// Served on the client port (7400). Any node coordinates any key. A secured cluster needs TLS, and the
     /// metadata `authorization: Bearer TOKEN`.
     #[derive(Debug, Clone)]
     pub struct KvClient<T> {
@@ -995,7 +995,7 @@ pub mod kv_server {
             request: tonic::Request<super::RingRequest>,
         ) -> std::result::Result<tonic::Response<super::RingReply>, tonic::Status>;
     }
-    /// Served on the client port (7400). Any node coordinates any key. A closed cluster needs TLS, and the
+    /// Served on the client port (7400). Any node coordinates any key. A secured cluster needs TLS, and the
     /// metadata `authorization: Bearer TOKEN`.
     #[derive(Debug)]
     pub struct KvServer<T> {

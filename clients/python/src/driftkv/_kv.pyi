@@ -145,7 +145,7 @@ class _ErrorCodeEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_ErrorCode.V
     UNAVAILABLE
     """
     ERROR_CODE_UNAUTHENTICATED: _ErrorCode.ValueType  # 17
-    """The cluster is closed, and the caller lacks TLS or a valid token.
+    """The cluster is secured, and the caller lacks TLS or a valid token.
     UNAUTHENTICATED
     """
     ERROR_CODE_PERMISSION_DENIED: _ErrorCode.ValueType  # 18
@@ -208,7 +208,7 @@ ERROR_CODE_TOO_OLD: ErrorCode.ValueType  # 16
 UNAVAILABLE
 """
 ERROR_CODE_UNAUTHENTICATED: ErrorCode.ValueType  # 17
-"""The cluster is closed, and the caller lacks TLS or a valid token.
+"""The cluster is secured, and the caller lacks TLS or a valid token.
 UNAUTHENTICATED
 """
 ERROR_CODE_PERMISSION_DENIED: ErrorCode.ValueType  # 18
