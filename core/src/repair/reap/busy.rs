@@ -34,9 +34,17 @@ struct Watch {
 pub(super) struct Due {
     /// What it knew when its watch began.
     pub(super) old: Context,
-    /// Whether it has just been found idle. The round for idle keys is then tried first, because it needs no pause.
-    /// Reads can defeat that round, so the map is due once more.
-    pub(super) has_become_idle: bool,
+    pub(super) writes: Writes,
+}
+
+/// Whether a map was written in the last `reap_after_ms`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Writes {
+    Recent,
+    /// It is found idle for the first time. The round for idle keys is tried first, because it needs no pause.
+    JustEnded,
+    /// It was idle at its last turn too. Reads may have defeated that round.
+    Ended,
 }
 
 /// How an attempt to compact a map has ended.
@@ -71,8 +79,13 @@ impl BusyMaps {
     /// Takes out the first of those.
     pub(super) fn take_due(&mut self, age: Time, reap_after_ms: u64) -> Option<Due> {
         let watch = self.watches.get_mut(&self.due.pop_first()?.1)?;
-        let has_become_idle = watch.written_at.take_if(|at| at.until(age) >= reap_after_ms).is_some();
-        Some(Due { old: watch.old.clone(), has_become_idle })
+        let writes = match watch.written_at {
+            Some(at) if at.until(age) < reap_after_ms => Writes::Recent,
+            Some(_) => Writes::JustEnded,
+            None => Writes::Ended,
+        };
+        watch.written_at.take_if(|_| writes == Writes::JustEnded);
+        Some(Due { old: watch.old.clone(), writes })
     }
 
     /// Ends the watch of a map that was taken out.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::busy::{Attempt, Due};
+use super::busy::{Attempt, Due, Writes};
 use super::grant::is_partition_stable;
 use super::pause::PAUSE_MS;
 use super::{InUse, Reaping, offer_of, prefetch};
@@ -137,19 +137,21 @@ impl Reaping {
     /// Begins to compact the first of the watched maps that is due and worth it.
     pub(super) fn look_at_busy_maps(&mut self, store: &dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
         let (age, settings) = (self.backlog.age, &shared.settings);
-        let least = settings.dead_writers_max.min(settings.cluster.replication_factor as usize + BUSY_GARBAGE_FREE);
+        let free = settings.cluster.replication_factor as usize + BUSY_GARBAGE_FREE;
+        // Each pause leaves the writer of its checkpoint behind, so a lower limit would pause an idle map for ever.
+        let least = |writes| if writes == Writes::Recent { free.min(settings.dead_writers_max) } else { free };
         let keys: Vec<Key> = self.busy.due(age).take(BUSY_LOOKS).cloned().collect();
         if !prefetch(store, keys.iter().filter_map(|key| store.entry(store.id_of(&key.storage_key())))) {
             self.is_prefetching = true;
             return Ok(());
         }
         for key in keys {
-            if let Some(Due { old, has_become_idle }) = self.busy.take_due(age, settings.reap_after_ms)
-                && !(has_become_idle && planted(Bug::ReadMapNeverPaused))
+            if let Some(Due { old, writes }) = self.busy.take_due(age, settings.reap_after_ms)
+                && (writes == Writes::Recent || !planted(Bug::ReadMapNeverPaused))
                 && is_partition_stable(shared, &key)
-                && load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least))
+                && load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least(writes)))
             {
-                if has_become_idle {
+                if writes == Writes::JustEnded {
                     self.busy.put_back(key, age, self.backlog.again_ms(), Attempt::Postponed);
                     continue;
                 }

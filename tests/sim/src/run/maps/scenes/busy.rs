@@ -109,11 +109,11 @@ pub fn a_cut_interrupts_a_pause(stage: &mut Stage) {
 /// Nobody writes any more, but a read is under way at every moment. So no round for idle keys succeeds.
 pub fn a_map_is_always_being_read(stage: &mut Stage) {
     let first_bytes = grow_by_rollouts(stage);
-    stage.world.lag(2, 60, |message| matches!(message, Message::FetchReply(_)));
+    (0..3).for_each(|node| stage.world.lag(node, 60, |message| matches!(message, Message::FetchReply(_))));
     let get = Get { key: stage.map.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 3_000 };
     let until = stage.world.now.plus(3 * REAP_AFTER_MS);
     while stage.world.now < until {
-        stage.post_get(2, get.clone());
+        (0..3).for_each(|node| stage.post_get(node, get.clone()));
         stage.wait(30);
     }
     expect_small(stage, first_bytes);
