@@ -1,4 +1,4 @@
-"""Runs schemathesis on an unsecured cluster and on a secured one with a leader. `openapi` starts it."""
+"""Runs schemathesis on an unsecured cluster, and a secured one with a leader. See `openapi`."""
 
 import os
 import subprocess
