@@ -93,5 +93,5 @@ fn an_export_gives_up_as_soon_as_a_get_if_nobody_listens() {
     let outcome = driftkv(&["export", "--endpoint", &address]).ended(4).reports(&["Is the cluster up?"]);
     assert!(!outcome.stderr.contains("--node"), "{}", outcome.stderr);
     // Only the time tells the 5 s of a get from the 15 s of a later page, which may end half a second early.
-    assert!(began.elapsed() < Duration::from_millis(14_400), "{:?}", began.elapsed());
+    assert!(began.elapsed() < Duration::from_secs(14), "{:?}", began.elapsed());
 }
