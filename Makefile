@@ -56,7 +56,7 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-bench --features driftkv-bench/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and 100,000 with maps, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
+test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and 100,000 with maps, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, planted bugs, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, all scenarios on Kubernetes, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-bench/race --locked -- -D warnings
 	tests/run rolling
 	tests/run overload
@@ -73,6 +73,8 @@ test-long: ## much more of what chance decides: 20,000 seeds, as many with damag
 	JUDGE_HISTORIES=100000 cargo test --locked -p driftkv-judge judges
 	JUDGED_RUNS=20 NEXTEST_PROFILE=long tests/run judged
 	PAIRS=all NEXTEST_PROFILE=long tests/run pairs
+	$(MAKE) planted
+	$(MAKE) e2e E2E_TRIALS=0
 	tests/e2e/run --released
 	tests/e2e/run --csi
 	tests/e2e/run --closed
