@@ -163,7 +163,7 @@ impl Reaping {
         // What map compaction writes does not make a map busy.
         let is_update = key.is_map() && shared.leader().is_none() && !self.pauses.has(key);
         if is_update && !self.busy.touch(key, self.backlog.age) && self.backlog.is_first_to_offer(place) {
-            self.busy.watch(key, state, self.backlog.age, shared.settings.reap_after_ms);
+            self.busy.track(key, state, self.backlog.age, shared.settings.reap_after_ms);
         }
     }
 

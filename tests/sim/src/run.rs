@@ -81,9 +81,9 @@ impl Mode {
     }
 }
 
-/// The kind of a run, and the options for watching it.
+/// The kind of a run, and the options for observing it.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Watch {
+pub struct Options {
     /// Keeps a trace line for each event.
     pub is_traced: bool,
     /// Checks only this invariant.
@@ -159,7 +159,7 @@ pub fn check(seed: u64, mode: Mode) -> Result<Counts, String> {
 
 /// The same, with damage if `has_damage`.
 pub fn check_with(seed: u64, mode: Mode, has_damage: bool) -> Result<Counts, String> {
-    let outcome = std::panic::catch_unwind(|| run(seed, Watch { mode, has_damage, ..Watch::default() }));
+    let outcome = std::panic::catch_unwind(|| run(seed, Options { mode, has_damage, ..Options::default() }));
     let why = match outcome {
         Ok(outcome) => match outcome.breaches.first() {
             None => return Ok(outcome.counts),
@@ -172,25 +172,25 @@ pub fn check_with(seed: u64, mode: Mode, has_damage: bool) -> Result<Counts, Str
 }
 
 /// Runs `seed` to its end, or to the first violation.
-pub fn run(seed: u64, watch: Watch) -> Outcome {
-    let shape = match watch.mode {
+pub fn run(seed: u64, options: Options) -> Outcome {
+    let shape = match options.mode {
         Mode::Leaderless => Shape::of(seed),
         Mode::Leader => Shape::led(seed),
         Mode::Members => Shape::moving(seed),
         Mode::Reaping => Shape::reaping(seed),
         Mode::Copies => Shape::with_stale_copies(seed),
-        Mode::Maps => return maps::run(seed, watch),
+        Mode::Maps => return maps::run(seed, options),
     };
     let shape = if shape.hides_rollback { shape } else { shape.with_hardships(seed) };
     if shape.is_leader_mode {
-        return run_led(seed, shape, watch);
+        return run_led(seed, shape, options);
     }
-    let judge = Judge::new(layout(shape.config), shape.config, watch.only);
-    let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
+    let judge = Judge::new(layout(shape.config), shape.config, options.only);
+    let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(options.is_traced));
     let (mut clients, mut forger) = (Clients::new(shape), Forger::new(shape));
     let (mut faults, mut operators) = (Faults::new(shape), Operators::new(shape));
     let (mut churn, mut stale_copies) = (Churn::new(shape), StaleCopies::new(shape));
-    let mut damage = Damage::new(seed, shape, watch.has_damage);
+    let mut damage = Damage::new(seed, shape, options.has_damage);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world);
         clients.act(&mut world);
@@ -235,13 +235,13 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
 }
 
 /// The same for a cluster with a leader.
-fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
-    let judge = Judge::new(layout(shape.config), shape.config, watch.only);
-    let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
+fn run_led(seed: u64, shape: Shape, options: Options) -> Outcome {
+    let judge = Judge::new(layout(shape.config), shape.config, options.only);
+    let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(options.is_traced));
     let (mut clients, mut faults, mut operators) = (Led::new(shape), Faults::new(shape), Operators::new(shape));
     let mut hunt = shape.hunts_leaders.then(Hunt::new);
     let (mut churn, mut stale_copies) = (Churn::new(shape), StaleCopies::new(shape));
-    let mut damage = Damage::new(seed, shape, watch.has_damage);
+    let mut damage = Damage::new(seed, shape, options.has_damage);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);

@@ -1,5 +1,5 @@
 //! Runs the simulator over many seeds, and checks that it is deterministic.
-use driftkv_sim::run::{Counts, Mode, Watch, check, check_with, run, scenes};
+use driftkv_sim::run::{Counts, Mode, Options, check, check_with, run, scenes};
 
 fn hold(seeds: impl Iterator<Item = u64>) {
     let broken: Vec<String> = seeds.filter_map(|seed| check(seed, Mode::Leaderless).err()).collect();
@@ -73,7 +73,7 @@ fn a_hundred_seeds_of_each_mode_outlive_damage() {
 #[test]
 fn every_scene_with_maps_ends_well() {
     for name in scenes::names() {
-        let breaches = scenes::play(name, Watch::default()).map(|outcome| outcome.breaches);
+        let breaches = scenes::play(name, Options::default()).map(|outcome| outcome.breaches);
         assert!(breaches.as_ref().is_some_and(Vec::is_empty), "make sim SCENE={name} TRACE=1: {breaches:?}");
     }
 }
@@ -125,25 +125,29 @@ fn a_rolled_back_disk_may_keep_a_reaped_value_that_its_node_never_shows() {
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
-    let watch = Watch { is_traced: true, mode: Mode::Members, ..Watch::default() };
+    let options = Options { is_traced: true, mode: Mode::Members, ..Options::default() };
     for seed in 0..5 {
-        let (first, second) = (run(seed, watch), run(seed, watch));
+        let (first, second) = (run(seed, options), run(seed, options));
         assert!(first.trace.len() > 100, "seed {seed}: {} lines", first.trace.len());
         assert_eq!(first.trace, second.trace, "seed {seed}");
     }
 }
 
 #[test]
-fn watching_a_run_does_not_change_it() {
+fn tracing_a_run_does_not_change_it() {
     for seed in 0..5 {
-        let watched = run(seed, Watch { is_traced: true, mode: Mode::Members, ..Watch::default() });
-        assert_eq!(run(seed, Watch { mode: Mode::Members, ..Watch::default() }).counts, watched.counts, "seed {seed}");
+        let traced = run(seed, Options { is_traced: true, mode: Mode::Members, ..Options::default() });
+        assert_eq!(
+            run(seed, Options { mode: Mode::Members, ..Options::default() }).counts,
+            traced.counts,
+            "seed {seed}"
+        );
     }
 }
 
 #[test]
 fn clients_get_work_done() {
     let mut all = Counts::default();
-    (0..40).for_each(|seed| all.add(run(seed, Watch::default()).counts));
+    (0..40).for_each(|seed| all.add(run(seed, Options::default()).counts));
     assert!(all.puts > 1_000 && all.acknowledged * 2 > all.puts && all.gets > 500 && all.layouts > 10, "{all:?}");
 }

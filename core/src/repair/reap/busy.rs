@@ -1,7 +1,7 @@
-//! Finds the maps that need a round, but are never idle for long enough. Their partition's first reader watches them.
+//! Finds the maps that need a round, but are never idle for long enough. Their partition's first reader tracks them.
 //! All times here are ages of the backlog, which do not jump with the clock.
 //!
-//! Invariants: memory is limited. A map is not due before its watch has lasted for `reap_after_ms`.
+//! Invariants: memory is limited. A map is not due before it has been tracked for `reap_after_ms`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,21 +9,21 @@ use crate::base::id::Key;
 use crate::base::time::Time;
 use crate::data::causality::{Context, State};
 
-/// A watch ends when its map is found compact, so that further maps get their turn.
-const WATCHED_MAX: usize = 16_384;
+/// A map is no longer tracked when it is found compact, so that further maps get their turn.
+const TRACKED_MAX: usize = 16_384;
 /// How often the wait after a failure doubles.
 const DOUBLINGS_MAX: u32 = 10;
 
-/// The maps that are watched.
+/// The maps that are tracked.
 #[derive(Debug, Default)]
 pub(super) struct BusyMaps {
-    watches: BTreeMap<Key, Watch>,
+    tracked: BTreeMap<Key, Tracked>,
     due: BTreeSet<(Time, Key)>,
 }
 
 #[derive(Debug)]
-struct Watch {
-    /// What the map knew when the watch began.
+struct Tracked {
+    /// What the map knew when its tracking began.
     old: Context,
     /// `None` if it has not been written since it was found idle.
     written_at: Option<Time>,
@@ -32,7 +32,7 @@ struct Watch {
 
 /// A map whose turn has come.
 pub(super) struct Due {
-    /// What it knew when its watch began.
+    /// What it knew when its tracking began.
     pub(super) old: Context,
     pub(super) writes: Writes,
 }
@@ -57,18 +57,18 @@ pub(super) enum Attempt {
 }
 
 impl BusyMaps {
-    /// Notes that a map has changed. Returns whether it is watched.
+    /// Notes that a map has changed. Returns whether it is tracked.
     pub(super) fn touch(&mut self, key: &Key, age: Time) -> bool {
-        self.watches.get_mut(key).map(|watch| watch.written_at = Some(age)).is_some()
+        self.tracked.get_mut(key).map(|map| map.written_at = Some(age)).is_some()
     }
 
-    /// Begins a watch. It lasts a little longer than the wait of an idle map, which needs no pause.
-    pub(super) fn watch(&mut self, key: &Key, state: &State, age: Time, reap_after_ms: u64) {
-        if self.watches.len() < WATCHED_MAX {
+    /// Begins to track a map. That lasts a little longer than the wait of an idle map, which needs no pause.
+    pub(super) fn track(&mut self, key: &Key, state: &State, age: Time, reap_after_ms: u64) {
+        if self.tracked.len() < TRACKED_MAX {
             // The key of a request would keep the buffer of its whole message alive.
             let key = Key::new(key.bucket().to_vec(), key.key().to_vec());
             self.due.insert((age.plus(reap_after_ms).plus(reap_after_ms / 8), key.clone()));
-            self.watches.insert(key, Watch { old: state.context(), written_at: Some(age), failures: 0 });
+            self.tracked.insert(key, Tracked { old: state.context(), written_at: Some(age), failures: 0 });
         }
     }
 
@@ -78,31 +78,31 @@ impl BusyMaps {
 
     /// Takes out the first of those.
     pub(super) fn take_due(&mut self, age: Time, reap_after_ms: u64) -> Option<Due> {
-        let watch = self.watches.get_mut(&self.due.pop_first()?.1)?;
-        let writes = match watch.written_at {
+        let map = self.tracked.get_mut(&self.due.pop_first()?.1)?;
+        let writes = match map.written_at {
             Some(at) if at.until(age) < reap_after_ms => Writes::Recent,
             Some(_) => Writes::JustEnded,
             None => Writes::Ended,
         };
-        watch.written_at.take_if(|_| writes == Writes::JustEnded);
-        Some(Due { old: watch.old.clone(), writes })
+        map.written_at.take_if(|_| writes == Writes::JustEnded);
+        Some(Due { old: map.old.clone(), writes })
     }
 
-    /// Ends the watch of a map that was taken out.
+    /// Stops tracking a map that was taken out.
     pub(super) fn forget(&mut self, key: &Key) {
-        self.watches.remove(key);
+        self.tracked.remove(key);
     }
 
     /// Lets such a map be due again. A round that fails ends per-actor counts and so makes the map larger. Where rounds
     /// always fail, they must therefore become rare.
     pub(super) fn put_back(&mut self, key: Key, age: Time, again_ms: u64, attempt: Attempt) {
-        if let Some(watch) = self.watches.get_mut(&key) {
+        if let Some(map) = self.tracked.get_mut(&key) {
             let (wait_ms, failures) = match attempt {
                 Attempt::Succeeded => (again_ms, 0),
-                Attempt::Postponed => (again_ms, watch.failures),
-                Attempt::Failed => (again_ms << watch.failures, DOUBLINGS_MAX.min(watch.failures + 1)),
+                Attempt::Postponed => (again_ms, map.failures),
+                Attempt::Failed => (again_ms << map.failures, DOUBLINGS_MAX.min(map.failures + 1)),
             };
-            watch.failures = failures;
+            map.failures = failures;
             self.due.insert((age.plus(wait_ms), key));
         }
     }
@@ -115,7 +115,7 @@ mod tests {
     #[test]
     fn only_a_success_ends_the_doubling_of_waits() {
         let (mut maps, key) = (BusyMaps::default(), Key::map("b", "k"));
-        maps.watch(&key, &State::default(), Time(0), 0);
+        maps.track(&key, &State::default(), Time(0), 0);
         let (failed, postponed, succeeded) = (Attempt::Failed, Attempt::Postponed, Attempt::Succeeded);
         let waits = [failed, failed, postponed, failed, succeeded, failed].map(|attempt| {
             maps.take_due(Time(0), 0);

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use driftkv_core::planted::{Bug, plant};
 use driftkv_sim::invariants::Invariant;
-use driftkv_sim::run::{Mode, Watch, check_with, run, scenes};
+use driftkv_sim::run::{Mode, Options, check_with, run, scenes};
 use strum::VariantArray;
 
 #[global_allocator]
@@ -266,7 +266,7 @@ fn chosen() -> Vec<(Bug, Invariant)> {
 
 /// Plants `bug` and plays a scene, which must violate `invariant`. The error says why it proves nothing.
 fn stage(bug: Bug, invariant: Invariant, scene: &str) -> Result<(String, String), String> {
-    let breach = |only| scenes::play(scene, Watch { only, ..Watch::default() })?.breaches.into_iter().next();
+    let breach = |only| scenes::play(scene, Options { only, ..Options::default() })?.breaches.into_iter().next();
     plant(Some(bug));
     let found = breach(Some(invariant));
     plant(None);
@@ -294,16 +294,16 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
     };
     let damaged = DAMAGE.iter().find(|known| (known.0, known.1) == (bug, invariant)).map(|known| known.2);
     let mode = damaged.unwrap_or(mode);
-    let watch = Watch { is_traced: false, only: Some(invariant), mode, has_damage: damaged.is_some() };
+    let options = Options { is_traced: false, only: Some(invariant), mode, has_damage: damaged.is_some() };
     // One in eight of the clusters that reap has a leader.
     let needs_leader = mode == Mode::Reaping && invariant == Invariant::Linearizable;
     let known = KNOWN_SEEDS.iter().filter(|known| (known.0, known.1) == (bug, invariant)).map(|known| known.2);
     let found = known
         .chain((0..SEEDS).map(|n| if needs_leader { n * 8 + 7 } else { n }))
-        .find_map(|seed| run(seed, watch).breaches.first().map(|breach| (seed, breach.what.clone())));
+        .find_map(|seed| run(seed, options).breaches.first().map(|breach| (seed, breach.what.clone())));
     plant(None);
     let (seed, what) = found.ok_or_else(|| format!("NOT caught in {SEEDS} seeds"))?;
-    check_with(seed, mode, watch.has_damage)
+    check_with(seed, mode, options.has_damage)
         .map(|_| (format!("seed {seed}"), what))
         .map_err(|why| format!("seed {seed} fails without the bug: {why}"))
 }

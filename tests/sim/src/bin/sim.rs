@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use driftkv_sim::invariants::values::ValueCounts;
-use driftkv_sim::run::{Counts, Mode, Outcome, Watch, check_with, run, scenes};
+use driftkv_sim::run::{Counts, Mode, Options, Outcome, check_with, run, scenes};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -98,13 +98,13 @@ fn report(name: &str, outcome: &Outcome) -> ExitCode {
 }
 
 fn main() -> ExitCode {
-    let watch =
-        Watch { is_traced: number("TRACE").unwrap_or(0) > 0, only: None, mode: mode(), has_damage: has_damage() };
+    let options =
+        Options { is_traced: number("TRACE").unwrap_or(0) > 0, only: None, mode: mode(), has_damage: has_damage() };
     if let Some(seed) = number("SEED") {
-        return report(&format!("seed {seed}"), &run(seed, watch));
+        return report(&format!("seed {seed}"), &run(seed, options));
     }
     if let Some(name) = env::var("SCENE").ok().filter(|name| !name.is_empty()) {
-        let Some(outcome) = scenes::play(&name, watch) else {
+        let Some(outcome) = scenes::play(&name, options) else {
             eprintln!("SCENE={name} is none of {:?}", scenes::names().collect::<Vec<_>>());
             return ExitCode::from(2);
         };

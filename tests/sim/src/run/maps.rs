@@ -16,7 +16,7 @@ use super::operators::Operators;
 use super::sequel::Cast;
 use super::shape::Shape;
 use super::stale_copies::StaleCopies;
-use super::{Counts, Outcome, Watch, backup, converge, gone};
+use super::{Counts, Options, Outcome, backup, converge, gone};
 use crate::invariants::Judge;
 use crate::trace::Trace;
 use crate::world::buckets::BUCKET;
@@ -38,12 +38,12 @@ fn keys(shape: Shape) -> Vec<Key> {
 }
 
 /// Runs `seed` to its end, or to the first violation.
-pub fn run(seed: u64, watch: Watch) -> Outcome {
+pub fn run(seed: u64, options: Options) -> Outcome {
     let shape = Shape::with_maps(seed);
-    let mut world = begin(seed, shape, watch);
+    let mut world = begin(seed, shape, options);
     let (mut clients, mut faults) = (Clients::new(shape, keys(shape), &mut world), Faults::new(shape));
     let (mut churn, mut operators) = (Churn::new(shape), Operators::new(shape));
-    let mut damage = Damage::new(seed, shape, watch.has_damage);
+    let mut damage = Damage::new(seed, shape, options.has_damage);
     let mut stale_copies = StaleCopies::new(shape);
     // A key takes a limited number of writes, and some must be left for the time of the backup.
     let until = Time(if shape.sequel.is_empty() { BUSY_MS } else { BUSY_MS / 3 });
@@ -78,9 +78,9 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     outcome
 }
 
-fn begin(seed: u64, shape: Shape, watch: Watch) -> World {
-    let judge = Judge::new(layout(shape.config), shape.config, watch.only);
-    World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced))
+fn begin(seed: u64, shape: Shape, options: Options) -> World {
+    let judge = Judge::new(layout(shape.config), shape.config, options.only);
+    World::new(seed, shape.config, shape.tuning, judge, Trace::new(options.is_traced))
 }
 
 /// Waits until all replicas agree and reaping is done, and judges what they hold.

@@ -12,7 +12,7 @@ use driftkv_core::message::{Message, Move, Reap};
 use super::clients::Wish;
 use super::stage::{REAP_AFTER_MS, Set, Stage};
 use crate::invariants::Invariant;
-use crate::run::{Outcome, Watch};
+use crate::run::{Options, Outcome};
 use crate::world::network::Cut;
 use crate::world::{incarnation, member};
 
@@ -101,9 +101,9 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 }
 
 /// Plays the scene with this name, if there is one.
-pub fn play(name: &str, watch: Watch) -> Option<Outcome> {
+pub fn play(name: &str, options: Options) -> Option<Outcome> {
     let (_, set, script) = SCENES.iter().find(|(known, ..)| *known == name)?;
-    let mut stage = Stage::new(*set, watch);
+    let mut stage = Stage::new(*set, options);
     script(&mut stage);
     Some(stage.end())
 }

@@ -11,7 +11,7 @@ use super::clients::{Wish, Writer};
 use super::{begin, come_to_rest, end};
 use crate::invariants::Invariant;
 use crate::run::shape::Shape;
-use crate::run::{Outcome, Watch};
+use crate::run::{Options, Outcome};
 use crate::world::buckets::{BUCKET, MapTuning};
 use crate::world::{PARTITIONS, Tuning, World, is_node};
 
@@ -51,7 +51,7 @@ pub struct Stage {
 
 impl Stage {
     /// A cluster that serves.
-    pub fn new(set: Set, watch: Watch) -> Stage {
+    pub fn new(set: Set, options: Options) -> Stage {
         let replicas = if set == Set::Four { 4 } else { 3 };
         let mut config = ClusterConfig { replicas, partitions: PARTITIONS, sloppy: true, ..ClusterConfig::default() };
         match set {
@@ -72,7 +72,7 @@ impl Stage {
         let usual = Shape::with_maps(0);
         let tuning = Tuning { sync_ms: 2, tree_interval_ms: 20, reaps: true, maps: Some(maps), ..usual.tuning };
         let shape = Shape { config, tuning, keys: 1, is_leader_mode: set == Set::Led, ..usual };
-        let (world, map, plain) = (begin(0, shape, watch), Key::map(BUCKET, "k0"), Key::new(BUCKET, "k0"));
+        let (world, map, plain) = (begin(0, shape, options), Key::map(BUCKET, "k0"), Key::new(BUCKET, "k0"));
         let mut stage = Stage { world, map, plain, shape, writer: Writer::default(), token: 0 };
         stage.wait(300);
         stage
