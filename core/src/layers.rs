@@ -18,7 +18,7 @@ use std::path::Path;
 const LAYERS: [&[&str]; 8] =
     [&["base"], &["data"], &["placement"], &["shared"], &["serve"], &["repair"], &["cluster"], &["node", "admin"]];
 /// Lower this when `impl Node` shrinks. A new protocol owns its state and borrows `Shared`.
-const NODE_LINES_MAX: usize = 3_300;
+const NODE_LINES_MAX: usize = 3_200;
 
 struct Source {
     /// Below `src`, and without `.rs`.

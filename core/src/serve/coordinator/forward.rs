@@ -199,7 +199,7 @@ impl Node {
             let needed = put.w;
             return Err(Failure::DeadlineExceeded { needed, primaries: 0, fallbacks: 0, maybe_applied: false });
         }
-        let context = self.check_put(&mut put)?;
+        let context = super::checks::check_put(&self.shared, &self.minting, &mut put)?;
         Ok((put, context))
     }
 

@@ -23,6 +23,7 @@ mod restart;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::checks::check_key;
 use super::put::PutStart;
 use super::{Role, Waiting};
 use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
@@ -181,8 +182,7 @@ impl Node {
         at: Time,
         get: Get,
     ) -> Result<(), StoreError> {
-        let r = self
-            .check_key(&get.key)
+        let r = check_key(&self.shared, &get.key)
             .and_then(|()| self.shared.quorum_of("r", get.r, self.shared.settings.cluster.read_quorum));
         let r = match r {
             Ok(r) => r,

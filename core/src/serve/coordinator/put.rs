@@ -23,6 +23,7 @@
 mod copies;
 mod reads;
 
+use super::checks::check_put;
 use super::{Role, Route};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
@@ -90,7 +91,7 @@ impl Node {
         mut put: Put,
     ) -> Result<(), StoreError> {
         let origin = Origin::Client(token);
-        let checked = self.check_put(&mut put);
+        let checked = check_put(&self.shared, &self.minting, &mut put);
         let context = match checked.and_then(|context| self.admission.check_put(&self.shared, &put).map(|()| context)) {
             Ok(context) => context,
             Err(failure) => {
