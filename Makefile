@@ -42,13 +42,13 @@ test-dashboard: ## the dashboard in a browser, on real nodes; installs its tools
 pictures: ## photographs the dashboard in light and dark, in target/pictures; ONLY='healthy cut hints growing leader fifty silent' chooses
 	@tests/dashboard/run --pictures $(ONLY)
 
-sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied, MODE=maps those with maps; DAMAGE=1 adds damaged records; SCENE=NAME plays a script
+sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied, MODE=maps those with maps; DAMAGE=1 adds damaged records, WATCHES=1 clients that watch; SCENE=NAME plays a script
 	cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 
 planted: ## plants bugs one by one and shows what catches each
 	cargo run --quiet --locked -p driftkv-sim --features planted --bin planted
 
-bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=leader, http, clients, maps, closed, move or reap measures one thing
+bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=leader, http, clients, maps, closed, watch, move or reap measures one thing
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-bench --bin driftkv-node --bin bench
 	@"$${CARGO_TARGET_DIR:-target}/release/bench"
 
@@ -56,13 +56,14 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-bench --features driftkv-bench/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and 100,000 with maps, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, planted bugs, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, all scenarios on Kubernetes, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
+test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and with watches, and 100,000 with maps, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, planted bugs, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, all scenarios on Kubernetes, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-bench/race --locked -- -D warnings
 	tests/run rolling
 	tests/run overload
 	packaging/try-install cargo
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 	for mode in leaderless leader; do SEEDS=10000 DAMAGE=1 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
+	for mode in leaderless leader members reaping maps; do SEEDS=4000 WATCHES=1 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	SEEDS=100000 MODE=maps cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
 	cargo build --quiet --release --locked -p driftkv-node --bin driftkv-node

@@ -2,14 +2,17 @@
 #
 # A scenario gets a new cluster in each of its `modes` (default: leaderless and leader), and a client that is given the
 # address of every node. A tap stands before each node of an unsecured cluster. It records the calls, can spoil them,
-# and makes the pages of listings three keys long.
+# and makes the pages of listings three keys long. Like many proxies, it allows 100 streams on a connection.
 #
 #   cluster   nodes (3), zones, flags, closed, without_ring, and own_addresses: taps (default), silent, foreign or swapped
+#             relay: a network that can be slow or silent leads to each tap. Clients dial an `address`, or a `name`
+#             with two addresses, of which the first that they try is silent.
 #   connect   more fields for `connect`; `given` is the number of addresses, and `environment` is that of the driver
 #
-# A step with `op` is a call of the driver. It must succeed, unless it has `error`. Its bucket is `b`.
-#   ok        the result; lists of keys, members and siblings are sorted first
-#   error     fields of the error; its message must contain `message`
+# A step with `op` is a call of the driver. It must succeed, unless it has `error`. Its bucket is `b`, and
+# `watch_next` waits for up to 20 s.
+#   ok        the result; lists of keys, members and siblings are sorted first, and an expiry in a map is `in 2 h`
+#   error     fields of the error; its message in lower case must contain `message`
 #   sent      what the taps saw of the call: writes, retries, nodes (at least), in_session, fields of the last request
 #   soon      repeats the call until it is as expected
 # The taps also check every call. Its attempts keep their request id, and say `is_retry` after an unknown outcome.
@@ -39,10 +42,13 @@
 
 - name: siblings_are_an_error_until_they_are_merged
   modes: [leaderless]
+  cluster: {flags: [--siblings-max, "10"]}
   steps:
     - {do: sibling, key: k, value: a}
     - {do: sibling, key: k, value: b}
     - {op: get, key: k, error: {code: SIBLINGS, values: [a, b], message: merge}}
+    - {op: get, key: k, error: {code: SIBLINGS, message: lastwritewins}}
+    - {op: get_many, keys: [k], ok: [{error: {code: SIBLINGS, message: lastwritewins}}]}
     - {op: items, error: {code: SIBLINGS, values: [a, b]}}
     - {op: siblings, key: k, ok: {values: [a, b], expires_at_ms: [0, 0]}}
     - {op: update, key: k, value: c, error: {code: SIBLINGS}, sent: {writes: 0}}
@@ -56,6 +62,10 @@
     - {do: sibling, key: k, value: f}
     - {op: delete, key: k}
     - {op: get, key: k, ok: null}
+    # A put replaces all values, so the limit on siblings never refuses it.
+    - {do: crowd, key: busy, puts: 100}
+    - {op: put, key: busy, value: last, r: 3}
+    - {op: get, key: busy, ok: last}
 
 - name: equal_siblings_stay_apart
   modes: [leaderless]
@@ -157,6 +167,24 @@
     - {op: set_add, key: s, names: [p, q, r]}
     - {op: set_remove, key: s, names: [q]}
     - {op: set_get, key: s, mode: monotonic, ok: [p, r]}
+    - {op: set_clear, key: s}
+    - {op: set_get, key: s, mode: monotonic, ok: []}
+    # A counter keeps the expiry with which it began.
+    - {op: counter_add_expiry, key: rate, amount: 1, ttl_ms: 7200000, ok: {count: 1, expires_at_ms: in 2 h}}
+    - op: counter_add_expiry
+      key: rate
+      amount: 2
+      ttl_ms: 18000000
+      ok: {count: 3, expires_at_ms: in 2 h}
+      sent: {writes: 1}
+    - {op: counter_clear, key: rate}
+    - {op: counter_get, key: rate, mode: monotonic, ok: 0}
+    - {op: counter_add_expiry, key: endless, amount: 1, ok: {count: 1, expires_at_ms: 0}}
+    # One name can have a field and a counter, each with its own expiry.
+    - {op: map_put, key: timed, name: both, value: a, ttl_ms: 3600000}
+    - {op: map_add, key: timed, name: both, amount: 1, ttl_ms: 10800000}
+    - {op: map_put, key: timed, name: endless, value: b}
+    - {op: map_expiries, key: timed, mode: monotonic, ok: {fields: {both: in 1 h, endless: 0}, counts: {both: in 3 h}}}
 
 - name: many_keys_in_one_call_and_listings_over_pages
   steps:
@@ -172,6 +200,24 @@
     - {op: keys, prefix: b, ok: [b1, b2]}
     - {op: items, prefix: a, ok: {a1: p, a2: q, a3: r, a4: s, a5: t}}
     - {op: keys, bucket: empty, ok: []}
+    - {op: counter_add, key: b1, amount: 1}
+    - {op: set_add, key: c-set, names: [p]}
+    - {op: put, bucket: other, key: b1, value: kept}
+    - {op: maps, ok: [a-map, b1, c-set]}
+    - {op: maps, prefix: b, ok: [b1]}
+    - op: delete_many
+      keys: [a1, none, a2]
+      ok: [{ok: null}, {ok: null}, {ok: null}]
+      sent: {writes: 3, in_session: true}
+    - {op: delete_many, keys: [], ok: []}
+    # The key b1 has a value and a map, which count as two.
+    - {op: bucket_clear, prefix: b, ok: 3}
+    - {op: keys, ok: [a3, a4, a5]}
+    - {op: maps, ok: [a-map, c-set]}
+    - {op: bucket_clear, ok: 5}
+    - {op: bucket_clear, ok: 0}
+    - {op: set_get, key: c-set, mode: monotonic, ok: []}
+    - {op: items, bucket: other, ok: {b1: kept}}
 
 - name: each_of_many_keys_has_its_own_result
   modes: [leaderless]
@@ -180,6 +226,8 @@
     - {do: sibling, key: k, value: b}
     - {op: get_many, keys: [k, none], ok: [{error: {code: SIBLINGS, values: [a, b]}}, {ok: null}]}
     - {op: put_many, pairs: [["", a], [l, b]], ok: [{error: {code: INVALID_ARGUMENT}}, {ok: null}]}
+    - {op: delete_many, keys: [k, ""], ok: [{ok: null}, {error: {code: INVALID_ARGUMENT}}]}
+    - {op: get_many, keys: [k, l], ok: [{ok: null}, {ok: b}]}
 
 - name: a_lost_reply_is_retried_and_nothing_happens_twice
   steps:
@@ -198,6 +246,8 @@
     - {do: spoil, writes: [lose]}
     - {op: delete, key: k, sent: {writes: 2, retries: 1}}
     - {op: get, key: k, mode: monotonic, ok: null}
+    - {do: spoil, writes: [lose]}
+    - {op: delete_many, keys: [k], ok: [{ok: null}], sent: {writes: 2, retries: 1}}
 
 - name: errors_speak_for_all_attempts
   modes: [leaderless]
@@ -218,6 +268,59 @@
   steps:
     - {do: spoil, writes: [hold]}
     - {op: put, key: k, value: a, timeout_ms: 6000, sent: {retries: 1, nodes: 2}}
+
+- name: a_very_short_timeout_does_not_speak_against_a_node
+  modes: [leaderless]
+  connect: {routing: false}
+  steps:
+    - {do: haste, key: k}
+
+- name: a_slow_connection_opens
+  modes: [leaderless]
+  cluster: {nodes: 1, relay: address}
+  steps:
+    - {do: network, connect_ms: 2500}
+    - {do: connect}
+    - {op: put, key: k, value: a}
+    # No call lasts long enough now, so the attempt to connect must outlive the call that began it.
+    - {do: connect, timeout_ms: 2000}
+    - {op: get, key: k, ok: a, soon: true}
+
+- name: behind_one_address_a_silent_connection_is_replaced_and_slow_batches_go_on
+  modes: [leaderless]
+  cluster: {nodes: 1, relay: address}
+  connect: {routing: false}
+  steps:
+    # A slow node still answers other calls, so it keeps the whole timeout.
+    - {do: spoil, writes: [delay]}
+    - {op: put, key: k, value: a, timeout_ms: 6000, sent: {writes: 1, retries: 0}}
+    - {do: silence}
+    - {op: counter_add, key: c, amount: 1, timeout_ms: 5000, ok: 1, sent: {writes: 1, retries: 1}}
+    - {op: get_many, keys: [k], ok: [{ok: a}]}
+    - {do: silence}
+    - {op: get_many, keys: [k], timeout_ms: 5000, ok: [{ok: a}]}
+    # Each value takes 0.1 s, and each batch 5 s.
+    - {do: network, bytes_per_second: 1000000}
+    - {do: connect, timeout_ms: 2000}
+    - {do: batches, keys: 50, bytes: 100000}
+    # The value takes 2.7 s each way, which is more than a silent connection gets.
+    - {do: network, bytes_per_second: 185000}
+    - {do: transfer, bytes: 500000, timeout_ms: 5000}
+
+- name: a_batch_to_several_nodes_goes_on_over_a_slow_link_that_they_share
+  modes: [leaderless]
+  cluster: {relay: address}
+  steps:
+    - {do: routed}
+    # Each value takes 0.9 s. If all three left at once, no reply would come within half of the timeout.
+    - {do: network, bytes_per_second: 1100000}
+    - {do: spread, bytes: 1000000, timeout_ms: 5000}
+
+- name: a_silent_address_of_a_name_leaves_time_for_the_next
+  modes: [leaderless]
+  cluster: {nodes: 1, relay: name}
+  steps:
+    - {op: put, key: k, value: a, timeout_ms: 6000}
 
 - name: a_killed_node_fails_no_request
   steps:
@@ -278,6 +381,8 @@
     - {op: get_many, keys: [k], traceparent: *span}
     - {op: keys, traceparent: *span}
     - {op: get, key: k, ok: b}
+    - {op: watch, id: w, key: k, kind: value, traceparent: *span}
+    - {do: watching, calls: 1, traceparent: *span}
 
 - name: the_token_and_the_ca_change_under_a_running_client
   modes: [leaderless]
@@ -287,9 +392,112 @@
     - {op: put, key: k, value: a}
     - {op: get_many, keys: [k], ok: [{ok: a}]}
     - {op: put, bucket: forbidden, key: k, value: a, error: {code: PERMISSION_DENIED, maybe_applied: false}}
+    - {op: ping, ok: null}
+    - {op: watch, id: denied, bucket: forbidden, key: k, kind: value}
+    - {op: watch_next, id: denied, error: {code: PERMISSION_DENIED}}
+    - {op: watch, id: w, key: k, kind: value}
+    - {op: watch_next, id: w, ok: {state: [a]}}
     - {do: rotate}
     - {op: get, key: k, ok: a, soon: true}
     - {op: get_many, keys: [k], ok: [{ok: a}], soon: true}
+    - {op: put, key: k, value: b}
+    - {op: watch_next, id: w, ok: {state: [b]}}
+    # This time the node keeps running, so the call of the watch has a token that is no longer valid.
+    - {do: revoke}
+    - {op: ping, timeout_ms: 2000, error: {code: UNAUTHENTICATED}, soon: true}
+    - {do: hand_out}
+    - {op: put, key: k, value: c, soon: true}
+    - {op: watch_next, id: w, ok: {state: [c]}}
+
+- name: a_watch_shows_each_new_state_until_it_is_cancelled
+  modes: [leaderless]
+  cluster: {nodes: 1}
+  steps:
+    - {op: put, key: k, value: a}
+    - {op: watch, id: value, key: k, kind: value}
+    - {op: watch, id: map, key: k, kind: map}
+    - {op: watch, id: counter, key: c, kind: counter}
+    - {op: watch, id: set, key: s, kind: set}
+    - {op: watch_next, id: value, ok: {state: [a]}}
+    - {op: watch_next, id: map, ok: {state: {fields: {}, counts: {}}}}
+    - {op: watch_next, id: counter, ok: {state: 0}}
+    - {op: watch_next, id: set, ok: {state: []}}
+    - {do: watching, calls: 4, timeout_ms: 20000}
+    # The same value is no change.
+    - {op: put, key: k, value: a}
+    - {op: watch_next, id: value, wait_ms: 300, ok: null}
+    - {op: put, key: k, value: b}
+    - {op: watch_next, id: value, ok: {state: [b]}}
+    - {do: sibling, key: k, value: c}
+    - {op: watch_next, id: value, ok: {state: [b, c]}}
+    - {op: delete, key: k}
+    - {op: watch_next, id: value, ok: {state: []}}
+    - {op: put, key: k, value: ""}
+    - {op: watch_next, id: value, ok: {state: [""]}}
+    # On a busy machine, the value may expire before it has shown.
+    - {op: put, key: k, value: brief, ttl_ms: 700}
+    - {op: watch_next, id: value, ok: {state: []}, soon: true}
+    # The map of the same key has shown none of this.
+    - {op: map_change, key: k, put: {door: red}, add: {pears: 4}}
+    - {op: watch_next, id: map, ok: {state: {fields: {door: red}, counts: {pears: 4}}}}
+    - {op: map_clear, key: k}
+    - {op: watch_next, id: map, ok: {state: {fields: {}, counts: {}}}}
+    - {op: counter_add, key: c, amount: 7}
+    - {op: watch_next, id: counter, ok: {state: 7}}
+    - {op: counter_clear, key: c}
+    - {op: watch_next, id: counter, ok: {state: 0}}
+    - {op: set_add, key: s, names: [p, q]}
+    - {op: watch_next, id: set, ok: {state: [p, q]}}
+    - {op: set_remove, key: s, names: [p]}
+    - {op: watch_next, id: set, ok: {state: [q]}}
+    - {op: watch_cancel, id: map}
+    - {op: watch_cancel, id: counter}
+    - {op: watch_cancel, id: set}
+    - {do: watching, calls: 1}
+    # The call that waits now returns d. The next four are spoiled, and the watch that begins anew may repeat d.
+    - {do: spoil, watches: [OVERLOADED, UNAUTHENTICATED, BAD_CONTEXT, lose]}
+    - {op: put, key: k, value: d}
+    - {op: watch_next, id: value, ok: {state: [d]}}
+    - {op: put, key: k, value: f}
+    - {op: watch_next, id: value, ok: {state: [f]}, soon: true}
+    - {do: watching, calls: 1}
+    - {op: watch_cancel, id: value}
+    - {do: watching, calls: 0}
+    - {do: watches, keys: 120}
+
+- name: a_watch_leaves_a_node_that_is_stopped_or_killed
+  modes: [leaderless]
+  steps:
+    - {op: put, key: k, value: a, w: 3}
+    - {op: watch, id: w, key: k, kind: value}
+    - {op: watch_next, id: w, ok: {state: [a]}}
+    - {do: stop}
+    - {op: put, key: k, value: b}
+    - {op: watch_next, id: w, ok: {state: [b]}}
+    - {do: restart}
+    - {do: kill}
+    - {op: put, key: k, value: c}
+    - {op: watch_next, id: w, ok: {state: [c]}}
+
+- name: an_outage_fails_pings_and_new_watches_but_ends_no_old_one
+  modes: [leaderless]
+  cluster: {nodes: 1}
+  steps:
+    - {do: connect, timeout_ms: 2000}
+    - {op: ping, timeout_ms: 20000, ok: null}
+    - {op: watch, id: old, key: k, kind: value}
+    - {op: watch_next, id: old, ok: {state: []}}
+    - {do: kill}
+    - {op: ping, timeout_ms: 300, error: {code: NO_ANSWER}}
+    # The new watch uses up a timeout, so the outage lasts longer than one.
+    - {op: watch, id: new, key: k, kind: value}
+    - {op: watch_next, id: new, error: {code: NO_ANSWER}}
+    - {do: restart}
+    - {op: put, key: k, value: a, timeout_ms: 20000}
+    - {op: watch_next, id: old, ok: {state: [a]}}
+    - {op: ping, timeout_ms: 20000, ok: null}
+    - {do: unready}
+    - {op: ping, timeout_ms: 300, error: {maybe_applied: false}}
 
 - name: requests_go_to_an_owner_or_to_the_leader
   cluster: {nodes: 5}
@@ -342,3 +550,8 @@
   connect: {given: 1}
   steps:
     - {do: unrouted}
+    # Such nodes answer a ping, but they cannot watch.
+    - {op: ping, ok: null}
+    - {do: connect, timeout_ms: 2000}
+    - {op: watch, id: w, key: k, kind: value}
+    - {op: watch_next, id: w, error: {message: upgrade}}

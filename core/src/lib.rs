@@ -33,6 +33,7 @@ pub use base::{buckets, codec, config, id, planted, quota, time};
 pub use data::applied::Regrouper;
 pub use data::{causality, held, map, record, store, tree};
 pub use placement::{chain, layout, membership, ring};
-pub use serve::admission;
+pub use serve::coordinator::check_key;
+pub use serve::{admission, watch};
 pub use shared::forwarded::{decode_forwarded_outcome, decode_forwarded_put};
 pub use shared::{effect, message};

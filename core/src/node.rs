@@ -55,6 +55,7 @@ use crate::serve::hedge::Hedge;
 use crate::serve::lead::{self, Lead};
 use crate::serve::listing::Listings;
 use crate::serve::quotas::Quotas;
+use crate::serve::watch::Watches;
 use crate::shared::Shared;
 use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
 use crate::shared::operation::Operation;
@@ -76,6 +77,7 @@ pub struct Node {
     pub(crate) rebalancing: Rebalancing,
     pub(crate) reaping: Reaping,
     pub(crate) listings: Listings,
+    pub(crate) watches: Watches,
     pub(crate) hints: Hints,
     pub(crate) antientropy: AntiEntropy,
     pub(crate) healing: Healing,
@@ -122,6 +124,7 @@ impl Node {
             healing: Healing::default(),
             rebalancing: Rebalancing::default(),
             listings: Listings::default(),
+            watches: Watches::default(),
             fetches: BTreeMap::new(),
             puts: BTreeMap::new(),
             forwards: Forwards::default(),
@@ -173,7 +176,11 @@ impl Node {
         for waiting in self.reaping.take_resumed(self.shared.now()) {
             self.begin_request(store, waiting)?;
         }
+        for (token, get) in self.watches.take_due(&self.shared, store) {
+            self.on_client(store, token, true, self.shared.now(), Request::Get(get))?;
+        }
         self.heal(store)?;
+        self.watches.interests.notify(&mut self.shared);
         self.covered.save(store);
         let commit = store.commit()?;
         self.reaping.end_batch(&self.shared, commit);
@@ -186,6 +193,7 @@ impl Node {
             self.count_local_acks();
             leaving.extend(self.release(commit));
         }
+        self.watches.answer(&self.shared, &mut leaving);
         Ok((leaving, commit))
     }
 
@@ -199,6 +207,7 @@ impl Node {
         let mut leaving: Vec<Effect> = due.filter(|effect| !is_halted || may_leave_halted(effect)).collect();
         self.count_local_acks();
         leaving.extend(self.release(synced));
+        self.watches.answer(&self.shared, &mut leaving);
         leaving
     }
 
@@ -215,6 +224,7 @@ impl Node {
             swim,
             self.changes.wake(&self.shared),
             self.lead.wake(&self.shared),
+            self.watches.wake(&self.shared),
             self.rebalancing.wake(&self.shared, &self.admission),
             self.reaping.wake(&self.shared, &self.admission),
         ]
@@ -287,11 +297,12 @@ impl Node {
         self.shared.halted.is_some() || self.rebalancing.is_retired()
     }
 
-    /// Stops taking client requests. Operations under way go on until [`Node::is_idle`]; then call
+    /// Stops taking client requests, and ends all watches. Operations under way go on until [`Node::is_idle`]; then call
     /// [`Node::finish`].
     pub fn begin_stop(&mut self) {
         if !std::mem::replace(&mut self.shared.is_stopping, true) {
             lead::hand_over(&mut self.shared);
+            self.watches.end_all(&mut self.shared);
         }
     }
 
@@ -339,6 +350,14 @@ impl Node {
         match input {
             Input::Client { token, has_priority, at, request } => {
                 self.on_client(store, token, has_priority, at, request)
+            }
+            Input::Watch { token, at, watch } => {
+                self.watches.add(&mut self.shared, token, at, watch);
+                Ok(())
+            }
+            Input::Unwatch { token } => {
+                self.watches.cancel(self.shared.now(), token);
+                Ok(())
             }
             Input::Peer { from, at, envelope } => self.on_peer(store, from, at, envelope),
             Input::LinkUp { peer, process, synced, level } => self.on_link_up(store, peer, process, synced, level),

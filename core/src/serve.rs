@@ -4,6 +4,7 @@
 //! - `replica`: what a node does for a coordinator
 //! - `lead`: the leader, in clusters that have one
 //! - `maps`: what coordinator and leader share when they serve a map
+//! - `watch`: gets that wait for a change
 //! - `listing`: all keys, in the order of the ring
 //! - `quotas`: how much buckets and users may store
 //! - `admission`: which requests the disk still allows
@@ -18,3 +19,4 @@ mod maps;
 pub(crate) mod quorum;
 pub(crate) mod quotas;
 pub(crate) mod replica;
+pub mod watch;

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Reply, Request};
+use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Reply, Request, Watch, Watched};
 use driftkv_core::id::{CommitNo, Incarnation, Process};
 use driftkv_core::message::Envelope;
 use driftkv_core::time::Time;
@@ -37,11 +37,13 @@ mod readers;
 mod round_trips;
 mod sync;
 mod watchdog;
+mod watchers;
 
 pub use admission::Budget;
 use admission::{Admission, reply_bytes};
 pub use engine::{End, Engine, Parts};
 pub use liveness::{Liveness, STUCK_AFTER};
+use watchers::Watcher;
 
 /// How many jobs may wait for the engine.
 const JOBS_MAX: usize = 8_192;
@@ -106,6 +108,17 @@ pub enum Job {
         to: ReplyTo,
         /// The request's share of the bytes in flight. It is held until the outcome is known.
         budget: Budget,
+    },
+    /// Begin a client's watch.
+    Watch {
+        /// When it arrived.
+        at: Instant,
+        /// The watch.
+        watch: Watch,
+        /// What the client says about its trace.
+        caller: Caller,
+        /// Who waits for the answer.
+        watcher: Watcher,
     },
     /// Answer an operator's request.
     Admin {
@@ -263,13 +276,15 @@ impl Handle {
     }
 
     fn hand_over(&self, request: Request, tenant: Option<Tenant>, caller: Caller, to: ReplyTo) -> Result<(), Failure> {
-        let overloaded = |waiting| Failure::Overloaded { in_flight: u32::try_from(waiting).unwrap_or(u32::MAX) };
-        let waiting = self.queued();
-        let budget = self.admission.take(&request, tenant)?.ok_or_else(|| overloaded(waiting))?;
+        let budget = self.admission.take(&request, tenant)?.ok_or_else(|| overloaded(self.queued()))?;
+        self.enqueue(Job::Client { at: Instant::now(), request, caller, to, budget })
+    }
+
+    /// Queues a client's job, unless only the places of peers are left.
+    fn enqueue(&self, job: Job) -> Result<(), Failure> {
         if self.jobs.capacity() <= JOBS_FOR_PEERS && !self.jobs.is_closed() {
-            return Err(overloaded(waiting));
+            return Err(overloaded(self.queued()));
         }
-        let job = Job::Client { at: Instant::now(), request, caller, to, budget };
         self.jobs.try_send(job).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => overloaded(JOBS_MAX),
             mpsc::error::TrySendError::Closed(_) => Failure::ShuttingDown { maybe_applied: false },
@@ -283,6 +298,16 @@ impl Handle {
         let (to, outcome) = oneshot::channel();
         self.ask(request, caller, ReplyTo::Once(to))?;
         outcome.await.unwrap_or(Err(Failure::ShuttingDown { maybe_applied: is_put }))
+    }
+
+    /// Hands over a watch and waits for its answer. Dropping the future ends the watch within a second or two.
+    pub async fn watch(&self, watch: Permitted<Watch>, caller: Caller) -> Result<Watched, Failure> {
+        let ((watch, tenant), (to, outcome)) = (watch.into_parts(), oneshot::channel());
+        let queued = self.admission.take_watch(tenant).and_then(|place| {
+            self.enqueue(Job::Watch { at: Instant::now(), watch, caller, watcher: Watcher { to, _place: place } })
+        });
+        queued.inspect_err(|failure| self.metrics.watch_ended(Some(Err(failure))))?;
+        outcome.await.unwrap_or(Err(Failure::ShuttingDown { maybe_applied: false }))
     }
 
     /// Hands over an operator's request and waits for the reply. `None` means that the engine has
@@ -354,6 +379,10 @@ impl Handle {
     pub fn monitor(&self) -> &Monitor {
         &self.monitor
     }
+}
+
+fn overloaded(waiting: usize) -> Failure {
+    Failure::Overloaded { in_flight: u32::try_from(waiting).unwrap_or(u32::MAX) }
 }
 
 impl Inbox {

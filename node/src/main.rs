@@ -3,6 +3,7 @@
 //! wrong, 3 that the disk was rolled back and must not serve, and 4 that the data cannot be converted.
 use std::io::Write;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -32,6 +33,9 @@ fn main() -> ExitCode {
     // few of them. If the system refuses this, the node only needs more memory.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
+    if std::env::args_os().nth(1).is_some_and(|word| word == "up") {
+        return run_up();
+    }
     if let Some(flags) = Salvage::asked() {
         return run_salvage(&flags);
     }
@@ -56,6 +60,14 @@ fn main() -> ExitCode {
             })
         }
     }
+}
+
+/// This program is the entrypoint of the image, whose command may be `up --single`.
+fn run_up() -> ExitCode {
+    let run = |me: PathBuf| Command::new(me.with_file_name("driftkv")).args(std::env::args_os().skip(1)).exec();
+    let error = std::env::current_exe().map_or_else(|error| error, run);
+    eprintln!("error: `up` is a command of the program driftkv, which cannot be started beside this one: {error}");
+    ExitCode::from(2)
 }
 
 fn run_salvage(flags: &Salvage) -> ExitCode {

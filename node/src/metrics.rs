@@ -11,10 +11,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use driftkv_core::effect::{Event, Failure, Reply, Request};
+use driftkv_core::effect::{Event, Failure, Reply, Request, Watched};
 use driftkv_proto::v1::RequestStatus;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
@@ -129,6 +130,8 @@ struct Inner {
     bytes: Counter,
     batch: Histogram,
     spans_dropped: Counter,
+    watches: Gauge,
+    watches_ended: Family<Labels<1>, Counter>,
     requests: Requests,
 }
 
@@ -167,6 +170,8 @@ impl Default for Inner {
             bytes: Counter::default(),
             batch: Histogram::new(RECORDS),
             spans_dropped: Counter::default(),
+            watches: Gauge::default(),
+            watches_ended: at_zero("result", &["changed", "unchanged", "cancelled"]),
             requests: Requests::default(),
             registry: Registry::default(),
             outcomes: outcomes.clone(),
@@ -192,6 +197,8 @@ impl Default for Inner {
         registry.register("sync_batch_records", "Records made durable by one sync", inner.batch.clone());
         let help = "Spans that did not reach the collector";
         registry.register("trace_spans_dropped", help, inner.spans_dropped.clone());
+        registry.register("watches", "Watches that wait at this node", inner.watches.clone());
+        registry.register("watches_ended", "Watches that have ended or were refused", inner.watches_ended.clone());
         Inner { registry, ..inner }
     }
 }
@@ -242,6 +249,23 @@ impl Metrics {
     pub fn refused(&self, operation: Operation, failure: &Failure) {
         self.0.outcomes.get_or_create(&outcome(operation, "none", result(failure))).inc();
         self.0.requests.failed();
+    }
+
+    /// Records how many watches wait.
+    pub fn watches(&self, count: usize) {
+        self.0.watches.set(count as i64);
+    }
+
+    /// Records how a watch has ended. It has no outcome if its client has gone. Watches are meant to last, so they
+    /// count for no duration.
+    pub fn watch_ended(&self, outcome: Option<Result<&Watched, &Failure>>) {
+        let result = match outcome {
+            Some(Ok(watched)) if watched.is_changed => "changed",
+            Some(Ok(_)) => "unchanged",
+            Some(Err(failure)) => result(failure),
+            None => "cancelled",
+        };
+        self.0.watches_ended.get_or_create(&[("result", result)]).inc();
     }
 
     /// The requests of all kinds, for `Status`.

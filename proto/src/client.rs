@@ -15,12 +15,14 @@ mod attempts;
 mod caller;
 mod connector;
 mod credentials;
+mod link;
 mod map;
 mod options;
 mod retry;
 mod session;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -31,17 +33,19 @@ use tokio::time::timeout;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Request, Response, Status};
 
-use crate::error::{KvError, from_status};
-use crate::v1::{ErrorCode, GetReply, GetRequest, ListReply, ListRequest, PutReply, RingReply, RingRequest};
+use crate::error::KvError;
+use crate::v1::{GetReply, GetRequest, ListReply, ListRequest, PutReply, RingReply, RingRequest};
 use connector::KvAs;
 
 pub use attempts::Attempts;
 pub use caller::{Caller, TERM_METADATA};
 pub use connector::{AdminAs, Connector, admin, admin_as};
 pub use credentials::Credentials;
+pub use link::{Connection, Link};
 pub use map::MapUpdate;
-pub use options::{GetOptions, PutOptions, TIMEOUT_DEFAULT};
+pub use options::{GetOptions, PutOptions, TIMEOUT_DEFAULT, WatchOptions};
 pub use session::Session;
+pub use watch::{WatchPool, WatchRouter, Watcher};
 
 /// How long all attempts to get one page of a listing may take.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -69,6 +73,7 @@ pub struct Client {
 struct Node {
     address: String,
     kv: KvAs,
+    watches: Arc<WatchPool>,
 }
 
 /// What an attempt tells the node about itself.
@@ -85,12 +90,16 @@ impl Client {
     }
 
     fn new(connector: &Connector, endpoints: Vec<String>) -> Result<Self, KvError> {
-        let node = |address: String| Ok(Node { kv: connector.kv(&address)?, address });
+        let node = |address: String| Ok(Node::new(connector, &address, connector.kv(&address)?));
         let nodes: Arc<[Node]> = endpoints.into_iter().map(node).collect::<Result<_, KvError>>()?;
         if nodes.is_empty() {
             return Err(KvError::invalid_argument("no endpoint was given"));
         }
-        Ok(Self {
+        Ok(Self::of(nodes))
+    }
+
+    fn of(nodes: Arc<[Node]>) -> Self {
+        Self {
             nodes,
             preferred: Arc::default(),
             traceparent: None,
@@ -99,15 +108,14 @@ impl Client {
             ttl_ms: None,
             is_importing: false,
             is_once: false,
-        })
+        }
     }
 
     /// The same client, but its requests say that they are part of this span (W3C `traceparent`).
     ///
     /// Errors: the text has characters that no `traceparent` has.
     pub fn traced(&self, traceparent: &str) -> Result<Self, KvError> {
-        let value = traceparent.parse().map_err(|_| KvError::invalid_argument("this is not a valid traceparent"))?;
-        Ok(Self { traceparent: Some(value), ..self.clone() })
+        Ok(Self { traceparent: Some(parse_traceparent(traceparent)?), ..self.clone() })
     }
 
     /// The same client, but a reply to a get may have at most so many bytes. A larger one becomes
@@ -248,7 +256,7 @@ impl Client {
                     self.preferred.store(attempts.index(), Ordering::Relaxed);
                     return Ok(reply.into_inner());
                 }
-                Ok(Err(status)) => node.error(&status, attempts.is_write()),
+                Ok(Err(status)) => connector::call_error(&node.address, &status, attempts.is_write()),
                 Err(_) => KvError::silence(&node.address, wait, attempts.is_write()),
             };
             if self.is_once {
@@ -260,12 +268,11 @@ impl Client {
 }
 
 impl Node {
-    fn error(&self, status: &Status, is_write: bool) -> KvError {
-        let error = from_status(status, is_write && !connector::was_never_sent(status));
-        if error.code == ErrorCode::Unspecified {
-            let message = format!("{}: {}", self.address, connector::reason(status));
-            return KvError { message, ..error };
-        }
-        error
+    fn new(connector: &Connector, address: &str, kv: KvAs) -> Self {
+        Self { address: address.to_owned(), kv, watches: Arc::new(WatchPool::new(connector, address)) }
     }
+}
+
+fn parse_traceparent(text: &str) -> Result<MetadataValue<Ascii>, KvError> {
+    text.parse().map_err(|_| KvError::invalid_argument("this is not a valid traceparent"))
 }

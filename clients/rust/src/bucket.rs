@@ -2,24 +2,28 @@
 //!
 //! Invariant: a put or delete of a handle replaces all that the key holds, so it never adds a sibling
 //! to what was there before it.
-//! Not here: how a request travels (`request`), and the other calls (`update`, `many`, `listing`, `map`).
+//! Not here: how a request travels (`request`), and the other calls (`update`, `many`, `listing`, `map`, `watch`).
 
+mod expiries;
 mod listing;
 mod many;
 mod map;
 mod request;
 mod update;
+mod watch;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::only_value;
-use crate::nodes::Nodes;
+use crate::nodes::{Nodes, Turn};
 use crate::v1::{GetReply, Intent, ReadMode};
 use crate::{BoxError, Bytes, Error};
+pub use expiries::Expiries;
 pub use listing::Listing;
 pub use map::{Counter, Map, MapContent, Set};
-use request::{Via, Write};
+use request::Write;
+pub use watch::Watch;
 
 /// How long a value lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,11 +52,19 @@ pub struct Bucket {
     timeout: Duration,
     ttl: Option<Ttl>,
     traceparent: Option<Arc<str>>,
+    /// It is set while the handle works on one key of a batch, whose requests travel in Sessions.
+    batch: Option<Arc<Turn>>,
 }
 
 impl Bucket {
     pub(crate) fn new(nodes: Arc<Nodes>, name: &str, timeout: Duration) -> Self {
-        Self { nodes, name: name.into(), r: 0, w: 0, mode: ReadMode::Eventual, timeout, ttl: None, traceparent: None }
+        let (name, mode) = (name.into(), ReadMode::Eventual);
+        Self { nodes, name, r: 0, w: 0, mode, timeout, ttl: None, traceparent: None, batch: None }
+    }
+
+    /// The name of the bucket.
+    pub fn name(&self) -> &str {
+        &self.name
     }
 
     /// Reads `r` replicas instead of the bucket's default.
@@ -89,7 +101,8 @@ impl Bucket {
     ///
     /// Errors: [`Error::Siblings`] if it has several.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
-        self.value(owned(key), Via::Unary).await
+        let key = owned(key);
+        value_of(&key, self.read(&key).await?)
     }
 
     /// The same as [`Bucket::get`], but siblings go through `merge`. Its result is not written.
@@ -104,31 +117,31 @@ impl Bucket {
         }
     }
 
-    async fn value(&self, key: Bytes, via: Via) -> Result<Option<Bytes>, Error> {
-        only_value(&key, self.read(&key, via).await?.siblings.into_iter().map(|sibling| sibling.value))
-    }
-
     /// Returns all values of a key with their expiries, and the context that covers them.
     pub async fn siblings(&self, key: impl AsRef<[u8]>) -> Result<GetReply, Error> {
-        Ok(self.read(&owned(key), Via::Unary).await?)
+        Ok(self.read(&owned(key)).await?)
     }
 
     /// Replaces all that the key holds. To change a value, use [`Bucket::update`].
     pub async fn put(&self, key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Result<(), Error> {
-        Ok(self.write(Write::new(owned(key), Some(value.into()), Intent::OverwriteAll), Via::Unary).await?)
+        Ok(self.write(Write::new(owned(key), Some(value.into()), Intent::OverwriteAll)).await?)
     }
 
     /// Writes a key that has no value. Without a leader, two clients may both succeed and leave siblings.
     ///
     /// Errors: the code `AlreadyExists` if it has one.
     pub async fn create(&self, key: impl AsRef<[u8]>, value: impl Into<Bytes>) -> Result<(), Error> {
-        Ok(self.write(Write::new(owned(key), Some(value.into()), Intent::CreateOnly), Via::Unary).await?)
+        Ok(self.write(Write::new(owned(key), Some(value.into()), Intent::CreateOnly)).await?)
     }
 
     /// Deletes all values of a key. Its map stays.
     pub async fn delete(&self, key: impl AsRef<[u8]>) -> Result<(), Error> {
-        Ok(self.write(Write::new(owned(key), None, Intent::OverwriteAll), Via::Unary).await?)
+        Ok(self.write(Write::new(owned(key), None, Intent::OverwriteAll)).await?)
     }
+}
+
+fn value_of(key: &Bytes, reply: GetReply) -> Result<Option<Bytes>, Error> {
+    only_value(key, reply.siblings.into_iter().map(|sibling| sibling.value))
 }
 
 fn owned(bytes: impl AsRef<[u8]>) -> Bytes {

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::nodes::Nodes;
-use crate::{Bucket, Connector, Credentials, Error, KvError, TIMEOUT_DEFAULT};
+use crate::nodes::{Attempt, Nodes, RequestInfo};
+use crate::{Bucket, Code, Connector, Credentials, Error, KvError, TIMEOUT_DEFAULT};
 
 /// Connects to the unsecured cluster at `addresses`, which is `host:port` or several of these with commas between them.
 /// [`ConnectOptions`] has the other settings.
@@ -97,7 +97,7 @@ impl ConnectOptions {
             addresses.push(connector.credentials().and_then(Credentials::address).ok_or_else(missing)?);
         }
         let zone = zone.filter(|zone| !zone.is_empty());
-        Ok(Cluster { nodes: Arc::new(Nodes::new(connector, addresses, zone, is_routing)?), timeout })
+        Ok(Cluster { nodes: Arc::new(Nodes::new(connector, addresses, zone, timeout, is_routing)?), timeout })
     }
 }
 
@@ -105,6 +105,27 @@ impl Cluster {
     /// A handle of the bucket `name`. Buckets need not be created.
     pub fn bucket(&self, name: &str) -> Bucket {
         Bucket::new(Arc::clone(&self.nodes), name, self.timeout)
+    }
+
+    /// The same connections, but a ping and the calls of its buckets may take this long.
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout, ..self.clone() }
+    }
+
+    /// Succeeds if a node says that it serves requests, and accepts the credentials. It reads no key, so it does not
+    /// show that a quorum is there.
+    pub async fn ping(&self) -> Result<(), Error> {
+        Ok(self.nodes.send(RequestInfo::of_any_node(self.timeout), ping).await?)
+    }
+}
+
+async fn ping(attempt: Attempt) -> Result<(), KvError> {
+    attempt.connection.check_health().await?;
+    // Anyone may ask for the health, but only a user for the ring. Nodes without that call have no users.
+    let ring = attempt.connection.client().ring(attempt.timeout).await;
+    match ring {
+        Err(error) if error.grpc != Code::Unimplemented => Err(error),
+        _ => Ok(()),
     }
 }
 

@@ -14,7 +14,8 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 pub enum Error {
     /// Clients have written at the same time, and the call needs one value. Nothing was written.
     #[error(
-        "the key `{}` has {} siblings; merge them with `update_merging` or `get_merging`, or read them with `siblings`",
+        "the key `{}` has {} siblings; merge them with `update_merging` or `get_merging`, or read them with \
+         `siblings`; if one value may replace another, declare the bucket with `LastWriteWins`",
         key.escape_ascii(),
         values.len()
     )]

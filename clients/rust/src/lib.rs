@@ -12,6 +12,8 @@
 //! - [`connect`] and [`ConnectOptions`] return a [`Cluster`], which sends each request to an owner of its key.
 //! - A [`Bucket`] reads, replaces, updates and lists values. It retries where that is safe.
 //! - A [`Map`], a [`Counter`] and a [`Set`] merge concurrent changes by themselves.
+//! - A [`Watch`] reports the state of a value or a map whenever it changes.
+//! - A [`testing::TestNode`] gives a test a node, and a bucket of its own.
 //! - An [`Error`] says whether a failed write may have been applied all the same.
 //!
 //! Below these handles are the calls of the contract, for programs that choose nodes, contexts and
@@ -27,6 +29,8 @@
 //! - [`Client::list`] returns the keys of a bucket page by page, or those with a prefix. Set
 //!   `with_maps` to get maps too.
 //! - A [`Session`] has many requests in flight on one stream, and repeats none.
+//! - [`Client::watch`] waits for one change of a key, and a [`Watcher`] for one after another.
+//! - A [`Link`] keeps a [`Connection`] to one address, as the handles do.
 //! - [`update`] reads a plain value, lets you merge its siblings, and writes the result in their
 //!   place. A put without a context adds a sibling, unless the last write wins in its bucket.
 //! - A [`Destination`] finds the owners of a key in what [`Client::ring`] returns.
@@ -45,7 +49,7 @@
 //! |---|---|---|---|
 //! | A handle makes the request. | `bucket.rs` | `_values.py`, `_maps.py` | `bucket.go`, `maps.go` |
 //! | The ring names its nodes. | `ring.rs`, `nodes.rs` | `_ring.py` | `ring.go`, `router.go` |
-//! | Attempts are made. | `bucket/request.rs` | `_retry.py` | `retry.go` |
+//! | Attempts are made. | `nodes/attempt.rs` | `_retry.py` | `retry.go` |
 //! | The ring is fetched, and addresses are tried. | `nodes/ring_refresher.rs` | `_cluster.py` | `router.go` |
 
 mod bucket;
@@ -53,14 +57,15 @@ mod cluster;
 mod error;
 mod nodes;
 mod ring;
+pub mod testing;
 mod update;
 
-pub use bucket::{Bucket, Counter, Listing, Map, MapContent, Set, Ttl};
+pub use bucket::{Bucket, Counter, Expiries, Listing, Map, MapContent, Set, Ttl, Watch};
 pub use bytes::Bytes;
 pub use cluster::{Cluster, ConnectOptions, connect};
 pub use driftkv_proto::client::{
-    AdminAs, Attempts, Caller, Client, Connector, Credentials, GetOptions, MapUpdate, PutOptions, Session,
-    TERM_METADATA, TIMEOUT_DEFAULT, admin, admin_as,
+    AdminAs, Attempts, Caller, Client, Connection, Connector, Credentials, GetOptions, Link, MapUpdate, PutOptions,
+    Session, TERM_METADATA, TIMEOUT_DEFAULT, WatchOptions, WatchPool, WatchRouter, Watcher, admin, admin_as,
 };
 pub use driftkv_proto::error::KvError;
 pub use driftkv_proto::{ADMIN_PORT, BUCKET_DEFAULT, CLIENT_PORT, NodeState, REQUEST_ID_BYTES, v1};

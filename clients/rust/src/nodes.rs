@@ -3,10 +3,15 @@
 //! Invariants: no request waits for the ring. A node's own address gets requests only while it is
 //! well, which only its answer to `GetRing` can make it (`ring_refresher`). The given addresses are always
 //! among the candidates.
-//! Not here: the rules of retries (`Attempts`), and which nodes own a key (`ring`).
+//! Not here: the rules of retries (`Attempts`), how long an attempt waits (`attempt`), and which nodes own a
+//! key (`ring`).
 
+mod attempt;
+mod batch;
+mod blame;
 mod node;
 mod ring_refresher;
+mod watch_route;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -14,11 +19,15 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::Instant;
 
-use crate::v1::{Answerer, ErrorCode, RingReply};
+use crate::v1::{Answerer, RingReply};
 use crate::{Attempts, Connector, Destination, KvError};
-pub(crate) use node::Node;
+pub(crate) use attempt::Attempt;
+pub(crate) use batch::{Batch, Turn};
+use blame::Blame;
+use node::Node;
+pub(crate) use watch_route::WatchRoute;
 
 /// How many other nodes stand behind the owners and the given addresses.
 const RESERVES_MAX: usize = 2;
@@ -28,6 +37,8 @@ const RESERVES_MAX: usize = 2;
 pub(crate) struct Nodes {
     known: Arc<Known>,
     zone: Option<String>,
+    /// A node that had less time than this does not count as failed.
+    fair_time: Duration,
     has_leader: AtomicBool,
     _refresher: JoinSet<()>,
 }
@@ -54,19 +65,23 @@ struct View {
 }
 
 /// What a request is, as far as its attempts care.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct RequestInfo {
     /// `None` if any node will do.
     pub(crate) destination: Option<Destination>,
     pub(crate) is_write: bool,
+    /// The size of what a write stores.
+    pub(crate) payload_bytes: usize,
     pub(crate) timeout: Duration,
+    /// `None` for a single call.
+    pub(crate) batch: Option<Arc<Turn>>,
 }
 
-/// One attempt of a request.
-pub(crate) struct Attempt {
-    pub(crate) node: Arc<Node>,
-    pub(crate) timeout: Duration,
-    pub(crate) is_retry: bool,
+impl RequestInfo {
+    /// A single read that any node can answer.
+    pub(crate) fn of_any_node(timeout: Duration) -> Self {
+        Self { destination: None, is_write: false, payload_bytes: 0, timeout, batch: None }
+    }
 }
 
 impl Nodes {
@@ -74,6 +89,7 @@ impl Nodes {
         connector: Connector,
         addresses: Vec<String>,
         zone: Option<String>,
+        timeout: Duration,
         is_routing: bool,
     ) -> Result<Self, KvError> {
         let given = addresses.into_iter().map(|address| Node::given(&connector, address)).collect::<Result<_, _>>()?;
@@ -84,7 +100,8 @@ impl Nodes {
         if is_routing {
             refresher.spawn(ring_refresher::run(Arc::clone(&known)));
         }
-        Ok(Self { known, zone, has_leader: AtomicBool::new(false), _refresher: refresher })
+        let fair_time = blame::fair_time(timeout);
+        Ok(Self { known, zone, fair_time, has_leader: AtomicBool::new(false), _refresher: refresher })
     }
 
     /// Makes attempts with `call` until one succeeds or no further one can help.
@@ -103,19 +120,18 @@ impl Nodes {
         let mut candidates = Vec::new();
         self.add_candidates(info.destination, &mut candidates, &mut attempts);
         while let Some(node) = candidates.get(attempts.index()) {
-            let time = attempts.timeout();
-            let attempt = Attempt { node: Arc::clone(node), timeout: time, is_retry: attempts.is_retry() };
-            let error = match timeout(time, call(attempt)).await {
-                Ok(Ok(reply)) => {
+            let (began, time) = (Instant::now(), attempts.timeout());
+            let error = match attempt::make(node, &info, &attempts, self.fair_time, &call).await {
+                Ok(reply) => {
                     node.has_answered();
                     return Ok(reply);
                 }
-                Ok(Err(error)) => error,
-                Err(_) => KvError::silence(&node.address, time, info.is_write),
+                Err(error) => error,
             };
-            if speaks_against_the_node(&error) {
-                node.has_failed();
-                self.known.outdated.notify_one();
+            self.note_failure(node, Blame::of(&error, time, began.elapsed(), self.fair_time));
+            if let Some(turn) = &info.batch {
+                turn.note_failure(&error);
+                attempts.extend(turn.progress().saturating_duration_since(began));
             }
             // The first requests of a client begin before it knows the ring.
             self.add_candidates(info.destination, &mut candidates, &mut attempts);
@@ -124,13 +140,18 @@ impl Nodes {
         Err(KvError::invalid_argument("no address was given"))
     }
 
-    /// Appends the nodes to ask, in order and each address once.
     fn add_candidates(
         &self,
         destination: Option<Destination>,
         candidates: &mut Vec<Arc<Node>>,
         attempts: &mut Attempts,
     ) {
+        let is_discovering = self.append_nodes(destination, candidates);
+        attempts.grow(candidates.len(), is_discovering);
+    }
+
+    /// Appends the nodes to ask, in order and each address once. Returns whether more may be found soon.
+    fn append_nodes(&self, destination: Option<Destination>, candidates: &mut Vec<Arc<Node>>) -> bool {
         let view = self.known.view.read().unwrap_or_else(PoisonError::into_inner);
         // Order: this comes first, or a node that is found meanwhile would be neither expected nor added.
         let is_discovering =
@@ -145,7 +166,23 @@ impl Nodes {
                 candidates.push(Arc::clone(node));
             }
         }
-        attempts.grow(candidates.len(), is_discovering);
+        is_discovering
+    }
+
+    fn note_failure(&self, node: &Arc<Node>, blame: Blame) {
+        match blame {
+            Blame::Nobody => {}
+            Blame::Node => self.known.avoid(node),
+            // Without this check, a program whose calls all have short deadlines would never leave a paused node.
+            Blame::Unclear => {
+                let (known, node, time) = (Arc::clone(&self.known), Arc::clone(node), self.fair_time);
+                tokio::spawn(async move {
+                    if node.is_found_unwell(time).await {
+                        known.avoid(&node);
+                    }
+                });
+            }
+        }
     }
 
     /// Notes what a reply says about the cluster.
@@ -162,7 +199,9 @@ impl Nodes {
     }
 }
 
-/// Whether the next requests should avoid the node. An owner that is overloaded or full has to take them anyway.
-fn speaks_against_the_node(error: &KvError) -> bool {
-    error.is_retriable() && !matches!(error.code, ErrorCode::Overloaded | ErrorCode::DiskFull | ErrorCode::TooOld)
+impl Known {
+    fn avoid(&self, node: &Node) {
+        node.has_failed();
+        self.outdated.notify_one();
+    }
 }

@@ -109,6 +109,11 @@ impl Key {
         Key::new([&[MAP_PREFIX], &bucket.into()[..]].concat(), key)
     }
 
+    /// A copy to keep for long. The key of a request keeps the buffer of its whole message alive.
+    pub fn detached(&self) -> Key {
+        Key { ring: self.ring, bucket: Bytes::copy_from_slice(&self.bucket), key: Bytes::copy_from_slice(&self.key) }
+    }
+
     /// Whether this is the address of a map.
     pub fn is_map(&self) -> bool {
         self.bucket.first() == Some(&MAP_PREFIX)

@@ -328,6 +328,16 @@ pub enum Bug {
     LateOfferSent,
     /// A map that is only read is left to the round for idle keys.
     ReadMapNeverPaused,
+    /// A watch compares contexts, and not what was shown (Watching).
+    NoDigest,
+    /// A read that is only behind ends a watch at once (Watching).
+    BehindAnswersAtOnce,
+    /// Such a read is not reported when the time is up either (Watching).
+    BehindNeverAnswers,
+    /// The read of a watch asks only R owners, so the others note no interest (Watching).
+    InterestAtAskedOnly,
+    /// A watch is answered with a read that began before it arrived (Watching).
+    WatchTakesEarlierRead,
 }
 
 #[cfg(feature = "planted")]

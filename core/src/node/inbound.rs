@@ -95,6 +95,7 @@ impl Node {
             Message::Move(message) if is_same_row || !message.asks_reader() || planted(Bug::CopiedBeforeAdoption) => {
                 self.on_part(store, from, message)?
             }
+            Message::Notify(key) => self.watches.on_notification(self.shared.now(), &key),
             Message::Reap(message) => self.on_reap(store, from, message)?,
             // These say something about one term only.
             Message::LeadTell(tell) if is_same_row => self.lead.on_report(&self.shared, from, tell),
@@ -158,6 +159,7 @@ impl Node {
         }
         self.shared.peers.hear(peer, process, synced);
         self.fence.ask(&mut self.shared, peer);
+        self.watches.read_again(self.shared.now(), |_| true);
         if self.shared.not_ready().is_none()
             && let Some(ring) = &self.shared.ring
         {

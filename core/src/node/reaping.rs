@@ -51,7 +51,7 @@ impl Node {
             reaping,
             // These hold no state of a key.
             shared, minting, covered, admission, quotas,
-            fence: _, changes: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
+            watches: _, fence: _, changes: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
         } = self;
         let busy = || {
             let mut busy = Busy::default();
@@ -70,7 +70,8 @@ impl Node {
             }
             busy
         };
-        // Reaping notes its own writes by itself.
+        // Reaping notes its own writes by itself. Watches must not hear of them, because the repairs of their reads
+        // would undo a drop that has not reached every owner.
         let mut observers: [&mut dyn Observer; 2] = [antientropy, healing];
         let mut replica = Replica::new(store, shared, minting, covered, admission, quotas, &mut observers);
         let result = step(reaping, &mut replica, &InUse { hints, busy: &busy });

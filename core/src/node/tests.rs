@@ -10,7 +10,7 @@ use crate::data::store::MemStore;
 use crate::placement::chain::LEVEL;
 use crate::placement::layout::Member;
 use crate::serve::replica::load;
-use crate::shared::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply};
+use crate::shared::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply, Watched};
 use crate::shared::message::{Envelope, Message};
 
 struct Net {
@@ -24,6 +24,7 @@ struct Net {
     replies: BTreeMap<u64, Result<Reply, Failure>>,
     /// The answers to operators. Token 0 is for bootstraps, which must succeed.
     admin_replies: BTreeMap<u64, AdminReply>,
+    watched: BTreeMap<u64, Result<Watched, Failure>>,
     sent: Vec<(usize, Incarnation, Message)>,
     /// Nodes that may halt, and why they did if they did.
     halts: BTreeMap<usize, Option<String>>,
@@ -61,6 +62,7 @@ impl Net {
             unsynced: BTreeSet::new(),
             replies: BTreeMap::new(),
             admin_replies: BTreeMap::new(),
+            watched: BTreeMap::new(),
             sent: Vec::new(),
             halts: BTreeMap::new(),
             slow_link: None,
@@ -114,6 +116,9 @@ impl Net {
             match effect {
                 Effect::Reply { token, outcome } => {
                     assert!(self.replies.insert(token, outcome).is_none(), "two replies to {token}");
+                }
+                Effect::Watched { token, outcome } => {
+                    assert!(self.watched.insert(token, outcome).is_none(), "two answers to {token}");
                 }
                 Effect::Send { to, mut envelope, .. } => {
                     if self.drops_filters {
@@ -479,3 +484,4 @@ mod refusals;
 mod retries;
 mod safety;
 mod slow_links;
+mod watches;

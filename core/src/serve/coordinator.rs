@@ -22,6 +22,7 @@ mod forward;
 mod get;
 mod put;
 mod waiting;
+pub use checks::check_key;
 pub(crate) use forward::Forwards;
 pub(crate) use get::FetchOp;
 pub(crate) use put::PutOp;

@@ -50,6 +50,7 @@ pub(crate) use follow::hand_over;
 use heartbeat::{Heartbeats, RootOf};
 pub(crate) use request::{Task, What};
 use task::Op;
+pub(crate) use version::from_token;
 
 /// How long this node does not hear the leader before it wants to lead, and how much longer at most. Two that
 /// wait equally long could outvote each other.

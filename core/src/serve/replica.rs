@@ -205,6 +205,9 @@ impl Node {
             self.shared.outbox.send(Release::Now, from, Message::FetchRefused { op: fetch.op, reason });
             return Ok(());
         }
+        if fetch.is_watched && is_owner {
+            self.watches.interests.note(self.shared.now(), &fetch.key, from);
+        }
         let request = self.request_to_find(&fetch);
         let (hash, encoded) = match is_owner {
             // The index is enough to say that both hold the same.

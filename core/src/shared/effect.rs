@@ -7,6 +7,7 @@ mod admin;
 mod client;
 mod event;
 mod failure;
+mod watch;
 
 use bytes::Bytes;
 
@@ -20,6 +21,7 @@ pub use admin::{BackupHold, Blocker, DamagedKey, Filter, List, Listed, MoveStatu
 pub use client::{Achieved, Answerer, Get, Intent, Put, ReadMode, Reply, Request};
 pub use event::Event;
 pub use failure::Failure;
+pub use watch::{Watch, Watched};
 
 /// Something that happened to the node.
 #[derive(Clone, Debug)]
@@ -28,6 +30,10 @@ pub enum Input {
     /// A client request, which arrived at `at`. The reply carries the same `token`.
     /// One with priority is not refused for the length of the queue, because other users have caused that.
     Client { token: u64, has_priority: bool, at: Time, request: Request },
+    /// A client begins to watch at `at`. The answer carries the same `token`.
+    Watch { token: u64, at: Time, watch: Watch },
+    /// The client of this watch has gone, and needs no answer.
+    Unwatch { token: u64 },
     /// A message from a peer, which arrived at `at`.
     Peer { from: Incarnation, at: Time, envelope: Envelope },
     /// A stream to this peer is open. Its handshake named the process at the peer's address, its last
@@ -297,6 +303,10 @@ pub enum Effect {
     Reply {
         token: u64,
         outcome: Result<Reply, Failure>,
+    },
+    Watched {
+        token: u64,
+        outcome: Result<Watched, Failure>,
     },
     AdminReply {
         token: u64,

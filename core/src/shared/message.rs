@@ -14,6 +14,7 @@
 //!               C -> P, F    Replicate         P, F -> C    ReplicateAck | ReplicateRefused
 //! get           C -> P, F    Fetch             P, F -> C    FetchReply | FetchRefused
 //!               C -> P       Replicate(Repair)
+//! watch         C -> P       Fetch             P -> C       FetchReply, and Notify after its next save
 //! listing       C -> P       ListAsk           P -> C       ListGive
 //! handoff       F -> P       Replicate(Handoff)
 //!               P -> F       ReplicateAck, then F deletes its hint
@@ -167,6 +168,8 @@ pub struct Fetch {
     pub remaining_ms: u32,
     /// Whether to answer from the hints held for this key.
     pub as_fallback: bool,
+    /// Whether the sender wants a notification when the receiver next saves the key.
+    pub is_watched: bool,
 }
 
 /// The answer to a [`Fetch`].
@@ -290,6 +293,8 @@ pub enum Message {
         op: u64,
         reason: Refusal,
     },
+    /// The sender has saved a key that the receiver watches.
+    Notify(Key),
     TreeRoot {
         partition: PartitionId,
         round: u64,

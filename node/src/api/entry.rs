@@ -7,6 +7,7 @@
 //! Not here: decisions about a request, which core makes, and the pipelining of a session (`kv/session`).
 
 mod ring;
+mod watch;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -17,6 +17,7 @@ mod problem;
 mod protocol_detection;
 mod reply;
 mod target;
+mod watch;
 
 use std::sync::Arc;
 

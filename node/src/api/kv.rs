@@ -1,4 +1,4 @@
-//! The gRPC service `Kv`: unary calls for values, maps and listings, and sessions with many requests at once.
+//! The gRPC service `Kv`: unary calls for values, maps, watches and listings, and sessions with many requests at once.
 //! Invariant: every refusal has its code, its numbers and the field that is wrong.
 //! Not here: what the unary calls do (`entry`).
 
@@ -70,6 +70,11 @@ impl Kv for Unary {
     async fn get_map(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::MapReply>, Status> {
         let (call, request) = split(request);
         Ok(response(self.0.get_map(call, request).await?))
+    }
+
+    async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<v1::WatchReply>, Status> {
+        let (call, request) = split(request);
+        Ok(response(self.0.watch(call, request).await?))
     }
 
     async fn get_ring(&self, request: Request<v1::RingRequest>) -> Result<Response<v1::RingReply>, Status> {

@@ -88,8 +88,11 @@ where
     }
 
     fn call(&mut self, request: Request) -> Self::Future {
-        let method = request.uri().path().rsplit('/').next().unwrap_or_default();
-        if method != "Watch" && !STREAMS.contains(&method) {
+        let path = request.uri().path();
+        let method = path.rsplit('/').next().unwrap_or_default();
+        // The watches of keys are unary, and have a limit of their own.
+        let is_stream = STREAMS.contains(&method) || (method == "Watch" && super::health::is_health(path));
+        if !is_stream {
             return self.route(request);
         }
         let tenant = request.extensions().get::<AuthContext>().and_then(AuthContext::tenant);

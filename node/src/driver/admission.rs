@@ -1,5 +1,6 @@
 //! Limits the client requests that are queued or in flight. They may have 256 MiB together.
 //! On a secured node, users have shares of their number and their bytes, and the records that they read count too.
+//! Watches count for none of this, and users have shares of their own of them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,6 +9,7 @@ use driftkv_core::effect::{Failure, Reply, Request};
 use driftkv_core::map::Content;
 use driftkv_core::node::Node;
 use driftkv_core::store::Store;
+use driftkv_core::watch::WATCHES_MAX;
 
 use crate::fairness::{Lease, Shares, Tenant, named};
 
@@ -21,6 +23,7 @@ pub(super) struct Admission {
     used: Arc<AtomicUsize>,
     requests: Shares,
     bytes: Shares,
+    watches: Shares,
 }
 
 /// What one request holds. Dropping it gives that back.
@@ -35,7 +38,14 @@ pub struct Budget {
 impl Admission {
     pub(super) fn new(requests_max: usize) -> Admission {
         let (requests, bytes) = (Shares::new(requests_max, requests_max / 4), Shares::new(BYTES_MAX, BYTES_RESERVED));
-        Admission { used: Arc::default(), requests, bytes }
+        Admission { used: Arc::default(), requests, bytes, watches: Shares::lasting(WATCHES_MAX) }
+    }
+
+    /// Takes a place for a watch. Errors: its user has more than its share.
+    pub(super) fn take_watch(&self, tenant: Option<Tenant>) -> Result<Option<Lease>, Failure> {
+        tenant
+            .map(|tenant| self.watches.take(&tenant, 1).ok_or_else(|| over_share(&tenant.user, "watches")))
+            .transpose()
     }
 
     /// Makes space for `request`. `None`: the node has none. Errors: its user has more than its share.

@@ -22,6 +22,7 @@ use super::parking::Parking;
 use super::round_trips::RoundTrips;
 use super::sync::{Sync, die};
 use super::watchdog::Watchdog;
+use super::watchers::Watchers;
 use super::{Budget, Clock, Inbox, Job, Liveness, Outcome, ReplyTo};
 use crate::faults::Faults;
 use crate::metrics::{Metrics, Operation, Stage};
@@ -105,6 +106,7 @@ pub struct Engine {
     spans: Option<Spans>,
     paused: watch::Receiver<bool>,
     clients: HashMap<u64, Client>,
+    watchers: Watchers,
     operators: HashMap<u64, oneshot::Sender<AdminReply>>,
     next_token: u64,
     /// When core's housekeeping is due, however busy the loop is.
@@ -154,6 +156,7 @@ impl Engine {
             peers,
             paused: faults.paused(),
             faults,
+            watchers: Watchers::new(metrics.clone()),
             metrics,
             round_trips: RoundTrips::default(),
             spans,
@@ -245,6 +248,10 @@ impl Engine {
         self.look_at_log(headroom);
         let has_jobs = !inputs.is_empty();
         let is_tick = now >= self.tick_due.min(self.node.next_wake());
+        for token in self.watchers.take_abandoned(at) {
+            self.spans.iter_mut().for_each(|spans| spans.watched(token, None, at));
+            inputs.push(Input::Unwatch { token });
+        }
         if is_tick {
             inputs.push(Input::Tick);
             self.node.set_wall_at_zero(self.clock.wall_at_zero_ms());
@@ -352,6 +359,11 @@ impl Engine {
                 self.clients.insert(token, Client { to, at, operation, budget });
                 Some(Input::Client { token, has_priority, at: self.clock.time(at), request })
             }
+            Job::Watch { at, watch, caller, watcher } => {
+                self.spans.iter_mut().for_each(|spans| spans.watch(token, caller, at, now));
+                self.watchers.add(token, watcher);
+                Some(Input::Watch { token, at: self.clock.time(at), watch })
+            }
             Job::Admin { request, to } => {
                 self.operators.insert(token, to);
                 Some(Input::Admin { token, request })
@@ -402,6 +414,10 @@ impl Engine {
                     if let Some(client) = self.clients.remove(&token) {
                         self.answer(token, client, outcome, now);
                     }
+                }
+                Effect::Watched { token, outcome } => {
+                    self.spans.iter_mut().for_each(|spans| spans.watched(token, Some(outcome.as_ref()), now));
+                    self.watchers.answer(token, outcome);
                 }
                 Effect::Runs { origin, op } => {
                     if let Some(spans) = &mut self.spans {

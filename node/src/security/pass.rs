@@ -8,7 +8,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use driftkv_core::effect::Request;
+use driftkv_core::effect::{Request, Watch};
+use driftkv_core::id::Key;
 use driftkv_proto::BUCKET_DEFAULT;
 use driftkv_proto::security::{Mode, Right, token_hash};
 use driftkv_proto::v1::{self, ErrorCode};
@@ -69,7 +70,7 @@ struct Checked {
 }
 
 /// A request that its sender may make.
-pub struct Permitted(Request, Option<Tenant>);
+pub struct Permitted<T = Request>(T, Option<Tenant>);
 
 struct Seat(Arc<Usage>);
 
@@ -93,9 +94,11 @@ impl Permitted {
     pub fn is_put(&self) -> bool {
         matches!(self.0, Request::Put(_))
     }
+}
 
+impl<T> Permitted<T> {
     /// The request, and who sends it to a secured node.
-    pub fn into_parts(self) -> (Request, Option<Tenant>) {
+    pub fn into_parts(self) -> (T, Option<Tenant>) {
         (self.0, self.1)
     }
 }
@@ -188,6 +191,18 @@ impl AuthContext {
             }
         }
         Ok(Permitted(request, self.tenant().cloned()))
+    }
+
+    /// Judges the beginning of a watch.
+    pub fn permit_watch(&mut self, watch: Watch) -> Result<Permitted<Watch>, v1::Error> {
+        self.may_watch(&watch.get.key)?;
+        Ok(Permitted(watch, self.tenant().cloned()))
+    }
+
+    /// Judges a watch by the rules of this moment.
+    pub fn may_watch(&mut self, key: &Key) -> Result<(), v1::Error> {
+        self.renew("Watch")?;
+        self.0.as_mut().map_or(Ok(()), |checked| checked.demand("Watch", Right::Read, Some(&key.bucket_name())))
     }
 
     /// Judges a listing, and takes the signature off its page token.

@@ -20,7 +20,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant, SystemTime};
 
-use driftkv_core::effect::Origin;
+use driftkv_core::effect::{Failure, Origin, Watched};
 use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::message::{Envelope, Message, Trace};
 use driftkv_wire::traceparent::Caller;
@@ -133,13 +133,22 @@ impl Spans {
     /// Records that the engine takes up a client's request at `now`. It arrived at `at`, and
     /// `caller` decides whether it is recorded.
     pub fn client(&mut self, token: u64, operation: Operation, caller: Caller, at: Instant, now: Instant) {
+        self.begin(token, operation.name(), caller, at, now);
+    }
+
+    /// The same for a watch. Its reads are shared with other watches, so they are no part of its trace.
+    pub fn watch(&mut self, token: u64, caller: Caller, at: Instant, now: Instant) {
+        self.begin(token, "watch", caller, at, now);
+    }
+
+    fn begin(&mut self, token: u64, name: &'static str, caller: Caller, at: Instant, now: Instant) {
         let (id, parent) = match caller {
             Caller::Recorded(span) => (span.id, span.span),
             Caller::Silent if self.is_sampled() => (rand::random(), 0),
             Caller::Silent | Caller::NotRecorded => return,
         };
         if self.clients.len() < OPEN_MAX {
-            let open = Open::new(operation.name(), id, parent, SpanKind::Server, at);
+            let open = Open::new(name, id, parent, SpanKind::Server, at);
             self.take_up(&open, now);
             self.clients.insert(token, open);
         }
@@ -249,6 +258,17 @@ impl Spans {
             Err(failure) => (Status::error(failure.to_string()), Vec::new()),
         };
         self.finish(open, now, status, attributes);
+    }
+
+    /// Records that a watch has ended. It has no outcome if its client has gone.
+    pub fn watched(&mut self, token: u64, outcome: Option<Result<&Watched, &Failure>>, now: Instant) {
+        let Some(open) = self.clients.remove(&token) else { return };
+        let (status, attribute) = match outcome {
+            Some(Ok(watched)) => (Status::Unset, Some(KeyValue::new("driftkv.is_changed", watched.is_changed))),
+            Some(Err(failure)) => (Status::error(failure.to_string()), None),
+            None => (Status::Unset, None),
+        };
+        self.finish(open, now, status, attribute.into_iter().collect());
     }
 
     /// Records that the link to `peer` is lost, so no more answers come from it.

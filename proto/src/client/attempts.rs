@@ -9,14 +9,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::Code;
 
-use super::retry::Route;
+use super::retry::{Route, half};
 use crate::error::KvError;
 use crate::v1::ErrorCode;
 
 /// No further attempt begins with less time than this.
-const ATTEMPT_LEAST: Duration = Duration::from_millis(5);
+pub(super) const ATTEMPT_LEAST: Duration = Duration::from_millis(5);
 /// A longer limit counts as this one, so that no deadline overflows the clock.
-const LIMIT_MAX: Duration = Duration::from_secs(365 * 86_400);
+pub(super) const LIMIT_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// The rules for retries, for a caller who sends each attempt itself.
 #[derive(Debug)]
@@ -69,9 +69,25 @@ impl Attempts {
         self.route.index()
     }
 
+    /// How long all further attempts may take together.
+    pub fn time_left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
+    }
+
     /// How long the attempt may take that begins now.
     pub fn timeout(&self) -> Duration {
-        self.route.attempt_timeout(self.deadline.saturating_duration_since(Instant::now()))
+        self.route.attempt_timeout(self.time_left())
+    }
+
+    /// How long that attempt should wait on a connection that answers nothing. It leaves time for a new
+    /// connection, also if there is only one node.
+    pub fn patience(&self) -> Duration {
+        half(self.time_left())
+    }
+
+    /// Moves the deadline back by `time`, which the request has spent waiting behind others.
+    pub fn extend(&mut self, time: Duration) {
+        self.deadline += time.min(LIMIT_MAX);
     }
 
     /// Whether that attempt must say `is_retry`.
@@ -120,7 +136,7 @@ impl Attempts {
 }
 
 /// The answer of a node says more than a failed connection, and that says more than silence.
-fn clarity(error: &KvError) -> u8 {
+pub(super) fn clarity(error: &KvError) -> u8 {
     u8::from(!error.is_silence()) + u8::from(error.code != ErrorCode::Unspecified)
 }
 

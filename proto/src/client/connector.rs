@@ -3,7 +3,7 @@
 //!
 //! Invariant: clients connect at their first request. So a cluster that is only half up causes no
 //! error here.
-//! Not here: which node to ask, and when to ask again (`retry`).
+//! Not here: which node to ask, when to ask again (`retry`), and when to replace a connection (`link`).
 
 use std::error::Error;
 use std::io;
@@ -16,13 +16,17 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{ConnectError, Status};
 
+use super::link::Dialer;
 use super::{Caller, Client, Credentials, Session};
-use crate::error::KvError;
+use crate::error::{KvError, from_status};
 use crate::security::tls::{Stream, Tls};
-use crate::v1::{admin_client::AdminClient, kv_client::KvClient};
+use crate::v1::{ErrorCode, admin_client::AdminClient, kv_client::KvClient};
 use crate::{FRAME_BYTES_MAX, REPLY_BYTES_MAX};
 
 const WINDOW_BYTES: u32 = 8 * 1024 * 1024;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A link connects in the background, so a long attempt holds up no call. gRPC allows the same time.
+const LINK_CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A client of an admin port that sends its [`Caller`] with each call.
 pub type AdminAs = AdminClient<InterceptedService<Channel, Caller>>;
@@ -37,7 +41,7 @@ pub(super) type KvAs = KvClient<InterceptedService<Channel, Caller>>;
 pub struct Connector {
     caller: Caller,
     credentials: Option<Credentials>,
-    connect_timeout: Duration,
+    connect_timeout: Option<Duration>,
     keep_alive_interval: Duration,
     keep_alive_timeout: Duration,
 }
@@ -47,7 +51,7 @@ impl Default for Connector {
         Self {
             caller: Caller::default(),
             credentials: None,
-            connect_timeout: Duration::from_secs(2),
+            connect_timeout: None,
             keep_alive_interval: Duration::from_secs(10),
             keep_alive_timeout: Duration::from_secs(5),
         }
@@ -71,9 +75,10 @@ impl Connector {
         self.credentials.as_ref()
     }
 
-    /// The same connector, but opening a connection may take this long. The default is 2 s.
+    /// The same connector, but opening a connection may take this long. The default is 2 s, and 20 s for
+    /// the [`Link`](super::Link)s that buckets and watches use.
     pub fn with_connect_timeout(self, connect_timeout: Duration) -> Self {
-        Self { connect_timeout, ..self }
+        Self { connect_timeout: Some(connect_timeout), ..self }
     }
 
     /// The same connector, but it pings a node that was silent for `interval`, and drops the
@@ -93,7 +98,7 @@ impl Connector {
     /// Opens a stream to the node at `endpoint`, for up to `in_flight` calls at a time. Further
     /// calls wait for their turn.
     pub async fn session(&self, endpoint: &str, in_flight: usize) -> Result<Session, KvError> {
-        Session::open(self, endpoint, in_flight).await
+        Session::open(self, self.kv(endpoint)?, endpoint, in_flight).await
     }
 
     /// A client of the admin port at `endpoint`. It connects when it is first used.
@@ -107,15 +112,38 @@ impl Connector {
     }
 
     pub(super) fn kv(&self, endpoint: &str) -> Result<KvAs, KvError> {
-        let caller = Caller::default().backed_by(self.credentials.clone());
-        Ok(KvClient::with_interceptor(self.lazy_channel(endpoint)?, caller)
+        Ok(self.kv_over(self.lazy_channel(endpoint)?))
+    }
+
+    pub(super) fn kv_over(&self, channel: Channel) -> KvAs {
+        KvClient::with_interceptor(channel, self.user())
             .max_decoding_message_size(REPLY_BYTES_MAX)
-            .max_encoding_message_size(FRAME_BYTES_MAX))
+            .max_encoding_message_size(FRAME_BYTES_MAX)
+    }
+
+    /// Who calls at client ports.
+    pub(super) fn user(&self) -> Caller {
+        Caller::default().backed_by(self.credentials.clone())
+    }
+
+    pub(super) fn link_connect_timeout(&self) -> Duration {
+        self.connect_timeout.unwrap_or(LINK_CONNECT_TIMEOUT)
+    }
+
+    /// A channel to `endpoint` whose socket comes from `dialer`.
+    #[expect(clippy::disallowed_methods, reason = "this is the connector")]
+    pub(super) fn link_channel(&self, endpoint: &str, dialer: Dialer) -> Result<Channel, KvError> {
+        Ok(self.endpoint(endpoint)?.connect_timeout(self.link_connect_timeout()).connect_with_connector_lazy(dialer))
+    }
+
+    /// The `host:port` of an endpoint.
+    pub(super) fn authority(&self, endpoint: &str) -> Result<String, KvError> {
+        Ok(self.endpoint(endpoint)?.uri().authority().map(ToString::to_string).unwrap_or_default())
     }
 
     #[expect(clippy::disallowed_methods, reason = "this is the connector")]
     fn lazy_channel(&self, endpoint: &str) -> Result<Channel, KvError> {
-        let endpoint = self.endpoint(endpoint)?.connect_timeout(self.connect_timeout);
+        let endpoint = self.endpoint(endpoint)?.connect_timeout(self.connect_timeout.unwrap_or(CONNECT_TIMEOUT));
         Ok(match self.credentials.clone() {
             Some(credentials) => endpoint.connect_with_connector_lazy(Dial(move || credentials.tls())),
             None => endpoint.connect_lazy(),
@@ -186,8 +214,17 @@ pub fn admin_as(endpoint: &str, caller: Caller) -> Result<AdminAs, KvError> {
     Connector::default().with_caller(caller).admin(endpoint)
 }
 
+/// The error of a failed call to `address`. It names the address if no node has answered.
+pub(super) fn call_error(address: &str, status: &Status, is_write: bool) -> KvError {
+    let error = from_status(status, is_write && !was_never_sent(status));
+    if error.code == ErrorCode::Unspecified {
+        return KvError { message: format!("{address}: {}", reason(status)), ..error };
+    }
+    error
+}
+
 /// Whether the request never left, because no connection could be opened.
-pub(super) fn was_never_sent(status: &Status) -> bool {
+fn was_never_sent(status: &Status) -> bool {
     let mut source = status.source();
     while let Some(error) = source {
         if error.is::<ConnectError>() {
@@ -199,7 +236,7 @@ pub(super) fn was_never_sent(status: &Status) -> bool {
 }
 
 /// Why a call has failed that no node has answered, with what the system says about a failed connection.
-pub(super) fn reason(status: &Status) -> String {
+fn reason(status: &Status) -> String {
     let causes = std::iter::successors(status.source(), |error| (*error).source());
     match (status.message(), causes.last().map(ToString::to_string)) {
         ("", _) if status.code() == tonic::Code::Unimplemented => {

@@ -63,6 +63,11 @@ impl MapUpdate {
         self.with(name.into(), change::What::Imported(imported))
     }
 
+    /// How many bytes its changes have in a request.
+    pub fn size_bytes(&self) -> usize {
+        self.changes.iter().map(prost::Message::encoded_len).sum()
+    }
+
     fn with(mut self, name: Bytes, what: change::What) -> Self {
         self.changes.push(Change { name, what: Some(what) });
         self

@@ -24,6 +24,17 @@ pub struct GetOptions {
     pub timeout: Option<Duration>,
 }
 
+/// What a watch waits for. Its [`GetOptions`] say how the key is read.
+#[derive(Debug, Clone, Default)]
+pub struct WatchOptions {
+    /// Whether the map of the key is watched instead of its value.
+    pub is_map: bool,
+    /// The bookmark of an earlier reply, or the context of a get or put. If it is empty, the first reply comes at once.
+    pub since: Bytes,
+    /// How long one call waits for a change; `None` means 30 s. More than five minutes count as five minutes.
+    pub wait: Option<Duration>,
+}
+
 /// Options of a put, a delete, or an update of a map.
 #[derive(Debug, Clone, Default)]
 pub struct PutOptions {
@@ -94,6 +105,11 @@ pub(super) fn ttl_ms(ttl: Duration) -> u64 {
     u64::try_from(ttl.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
+/// A timeout or a wait on the wire. It is at least 1, because 0 means the default.
+pub(super) fn time_ms(time: Duration) -> u32 {
+    u32::try_from(time.as_millis()).unwrap_or(u32::MAX).max(1)
+}
+
 /// Refuses a message that no node would take. In a session, one such message would end the stream
 /// for all calls.
 pub(super) fn check_size(message: &impl Message) -> Result<(), KvError> {
@@ -109,5 +125,5 @@ pub(super) fn check_size(message: &impl Message) -> Result<(), KvError> {
 /// node's own account of what was missing arrives in time.
 pub(super) fn node_timeout_ms(wait: Duration) -> u32 {
     let grace = (wait / 10).min(Duration::from_millis(50));
-    u32::try_from((wait - grace).as_millis()).unwrap_or(u32::MAX).max(1)
+    time_ms(wait - grace)
 }

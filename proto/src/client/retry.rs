@@ -60,13 +60,18 @@ impl Route {
     /// How long one attempt may take. If there may be other nodes, that is half of the time that
     /// remains, so that a silent node does not use up all of it.
     pub(super) fn attempt_timeout(&self, remaining: Duration) -> Duration {
-        if self.count == 1 && !self.may_grow { remaining } else { (remaining / 2).max(ATTEMPT_MIN).min(remaining) }
+        if self.count == 1 && !self.may_grow { remaining } else { half(remaining) }
     }
+}
+
+/// The time of an attempt that leaves time for another.
+pub(super) fn half(remaining: Duration) -> Duration {
+    (remaining / 2).max(ATTEMPT_MIN).min(remaining)
 }
 
 /// The longest pause doubles from 10 ms to 500 ms. The actual pause is between half of that and all
 /// of it, so that clients do not come back at the same time.
-fn pause(attempts: u32, u: f64) -> Duration {
+pub(super) fn pause(attempts: u32, u: f64) -> Duration {
     let doublings = attempts.saturating_sub(1).min(16);
     let longest = PAUSE_FIRST.saturating_mul(1 << doublings).min(PAUSE_MAX);
     longest.mul_f64(0.5 + 0.5 * u.clamp(0.0, 1.0))

@@ -18,6 +18,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
+use super::attempts::LIMIT_MAX;
+use super::connector::KvAs;
 use super::credentials::READ_EVERY;
 use super::map::{MapUpdate, explain_in_session};
 use super::options::{GetOptions, PutOptions, TIMEOUT_DEFAULT, check_size, node_timeout_ms};
@@ -36,6 +38,8 @@ pub struct Session {
     /// The largest reply to take; 0 is no limit.
     reply_bytes_max: u32,
     ttl_ms: Option<u64>,
+    /// Whether a call gives up when its timeout is over. The node is told the timeout in any case.
+    has_deadlines: bool,
 }
 
 #[derive(Debug)]
@@ -61,11 +65,15 @@ impl Session {
         Connector::default().session(endpoint, in_flight).await
     }
 
-    pub(super) async fn open(connector: &Connector, endpoint: &str, in_flight: usize) -> Result<Self, KvError> {
+    pub(super) async fn open(
+        connector: &Connector,
+        mut kv: KvAs,
+        endpoint: &str,
+        in_flight: usize,
+    ) -> Result<Self, KvError> {
         if in_flight == 0 || in_flight > Semaphore::MAX_PERMITS {
             return Err(KvError::invalid_argument(format!("in_flight is {in_flight}; it must be 1 or more")));
         }
-        let mut kv = connector.kv(endpoint)?;
         let (requests, queue) = mpsc::channel(in_flight);
         // Order: the token is noted before it is sent, so that no later one is missed.
         let renewing =
@@ -78,7 +86,12 @@ impl Session {
         let renewer = renewing.map(tokio::spawn);
         let (permits, next_id) = (Semaphore::new(in_flight), AtomicU64::new(1));
         let stream = Arc::new(Stream { requests, waiting, permits, next_id, reader, renewer });
-        Ok(Self { stream, traceparent: None, reply_bytes_max: 0, ttl_ms: None })
+        Ok(Self { stream, traceparent: None, reply_bytes_max: 0, ttl_ms: None, has_deadlines: true })
+    }
+
+    /// The same session, but a call waits for its reply until it is dropped.
+    pub(super) fn without_deadlines(self) -> Self {
+        Self { has_deadlines: false, ..self }
     }
 
     /// The same session, but its requests say that they are part of this span (W3C `traceparent`).
@@ -190,14 +203,15 @@ impl Session {
         limit: Option<Duration>,
     ) -> Result<Reply, KvError> {
         let stream = &*self.stream;
-        let deadline = Instant::now() + limit.unwrap_or(TIMEOUT_DEFAULT);
+        let limit = limit.unwrap_or(TIMEOUT_DEFAULT);
+        let deadline = Instant::now() + if self.has_deadlines { limit } else { LIMIT_MAX };
         let late = |what: &str, is_sent| KvError::no_answer(Code::DeadlineExceeded, what, is_sent && is_write);
         let turn = timeout_at(deadline, stream.permits.acquire()).await;
         let _permit = turn.map_err(|_| late("too many calls in flight", false))?.map_err(|_| stream.end(false))?;
 
         let (answer, call) = oneshot::channel();
         let ticket = Ticket::new(stream, answer)?;
-        let remaining = deadline.saturating_duration_since(Instant::now());
+        let remaining = deadline.saturating_duration_since(Instant::now()).min(limit);
         let request = Some(request(node_timeout_ms(remaining)));
         let traceparent = self.traceparent.as_deref().unwrap_or_default().to_owned();
         let message = SessionRequest { id: ticket.id, request, traceparent, token: String::new() };

@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used)]
 
 mod fake;
+mod links;
+mod watches;
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@
 //! Not here: whether this cluster allows the sizes, quorums and contexts, which core checks.
 
 use bytes::Bytes;
-use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Request};
+use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Request, Watch};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::map::{Change, Content, Edit, Update};
 use driftkv_proto::v1::change::What;
@@ -12,6 +12,11 @@ use driftkv_proto::v1::session_request::Request as SessionRequest;
 use driftkv_proto::{BUCKET_DEFAULT, REQUEST_ID_BYTES, v1};
 
 use super::request_id;
+
+/// How long a watch waits if its client does not say.
+const WAIT_MS_DEFAULT: u32 = 30_000;
+/// No bookmark is longer. A longer context counts as none, so its watch answers at once.
+const SINCE_BYTES_MAX: usize = 2 << 10;
 
 /// A field that cannot be used. Nothing was done, and the client should correct the request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -131,6 +136,15 @@ pub fn update(update: v1::UpdateRequest) -> Result<Put, Invalid> {
 pub fn get_map(request: v1::GetRequest) -> Result<Get, Invalid> {
     let get = get(request)?;
     Ok(Get { key: Key::map(get.key.bucket().clone(), get.key.key().clone()), ..get })
+}
+
+/// Reads a watch of a value or a map. It lasts long, so it keeps no part of the message alive.
+pub fn watch(watch: v1::WatchRequest) -> Result<Watch, Invalid> {
+    let request = watch.get.ok_or_else(|| Invalid::new("get", "it is missing; it names the bucket and the key"))?;
+    let get = if watch.is_map { get_map(request)? } else { get(request)? };
+    let wait_ms = if watch.wait_ms == 0 { WAIT_MS_DEFAULT } else { watch.wait_ms };
+    let since = if watch.since.len() > SINCE_BYTES_MAX { Bytes::new() } else { Bytes::copy_from_slice(&watch.since) };
+    Ok(Watch { get: Get { key: get.key.detached(), ..get }, since, wait_ms })
 }
 
 /// Reads one request of a session.

@@ -146,6 +146,7 @@ fn message_to_wire(message: Message) -> Wire {
             reason: refusal_number(reason),
             is_damaged: reason == Refusal::Damaged,
         }),
+        Message::Notify(key) => Wire::Notify(v1::Notify { bucket: key.bucket().clone(), key: key.key().clone() }),
         Message::TreeRoot { partition, round, root } => {
             Wire::TreeRoot(v1::TreeRoot { partition: partition.0, round, root })
         }
@@ -229,6 +230,7 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
         }),
         Wire::FetchRefused(m) if m.is_damaged => Message::FetchRefused { op: m.op, reason: Refusal::Damaged },
         Wire::FetchRefused(m) => Message::FetchRefused { op: m.op, reason: refusal(m.reason)? },
+        Wire::Notify(m) => Message::Notify(key(m.bucket, m.key)?),
         Wire::TreeRoot(m) => Message::TreeRoot { partition: PartitionId(m.partition), round: m.round, root: m.root },
         Wire::TreeSame(m) => Message::TreeSame { partition: PartitionId(m.partition), round: m.round },
         Wire::TreeBranches(m) => {
@@ -311,6 +313,7 @@ fn fetch_to_wire(m: Fetch) -> v1::Fetch {
         request_id: m.request.map(request_id_bytes).unwrap_or_default(),
         remaining_ms: m.remaining_ms,
         as_fallback: m.as_fallback,
+        is_watched: m.is_watched,
     }
 }
 
@@ -327,6 +330,7 @@ fn fetch_from_wire(m: v1::Fetch) -> Result<Fetch, Malformed> {
         request,
         remaining_ms: m.remaining_ms,
         as_fallback: m.as_fallback,
+        is_watched: m.is_watched,
     })
 }
 

@@ -58,9 +58,18 @@ fn replicate() -> impl Strategy<Value = Message> {
 
 fn fetch() -> impl Strategy<Value = Message> {
     let request = proptest::option::of(any::<u128>().prop_map(RequestId));
-    (any::<u64>(), key(), any::<u64>(), request, any::<u32>(), any::<[bool; 2]>()).prop_map(
-        |(op, key, known_hash, request, remaining_ms, [is_first_attempt, as_fallback])| {
-            Message::Fetch(Fetch { op, key, known_hash, request, is_first_attempt, remaining_ms, as_fallback })
+    (any::<u64>(), key(), any::<u64>(), request, any::<u32>(), any::<[bool; 3]>()).prop_map(
+        |(op, key, known_hash, request, remaining_ms, [is_first_attempt, as_fallback, is_watched])| {
+            Message::Fetch(Fetch {
+                op,
+                key,
+                known_hash,
+                request,
+                is_first_attempt,
+                remaining_ms,
+                as_fallback,
+                is_watched,
+            })
         },
     )
 }
@@ -175,7 +184,7 @@ fn healing() -> impl Strategy<Value = Message> {
 }
 
 fn envelope() -> impl Strategy<Value = Envelope> {
-    let message = prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree(), 2 => reap(), 2 => listing(), 1 => healing()];
+    let message = prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree(), 2 => reap(), 2 => listing(), 1 => healing(), 1 => key().prop_map(Message::Notify)];
     let trace = proptest::option::of((1..u128::MAX, 1..u64::MAX).prop_map(|(id, span)| Box::new(Trace { id, span })));
     let envelope = (any::<u64>(), any::<(u32, u64)>(), any::<u64>(), trace, 1..u64::MAX, mark(), message);
     envelope.prop_map(|(layout_version, (boot, nonce), synced, trace, row, stamp, message)| Envelope {

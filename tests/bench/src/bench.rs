@@ -7,6 +7,7 @@
 //! - `secured`: what TLS and a token cost.
 //! - `http`: what a get over HTTP costs.
 //! - `maps`: what counters and maps cost.
+//! - `watch`: how soon watchers learn of a put, and what idle ones cost.
 //! - `clients`: each client beside its bare stub.
 //! - `moving`: a partition on its way to another node.
 //! - `turns`: how two clusters are compared.
@@ -28,3 +29,4 @@ pub mod rest;
 pub mod runs;
 pub mod secured;
 pub mod turns;
+pub mod watch;

@@ -3,6 +3,7 @@
 //! Invariants: no call waits for ever, and no process outlives its `Driver`.
 
 mod closed_loop;
+mod hosts;
 pub mod rust;
 
 use std::io::{BufRead, BufReader, Write};
@@ -12,6 +13,8 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
+
+pub use hosts::Hosts;
 
 /// How long an answer may take, besides the `duration_ms` of its call.
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -65,11 +68,19 @@ impl Program {
 
     /// Starts the driver with these further variables in its environment.
     pub fn start(&self, environment: &[(String, String)]) -> Driver {
+        self.start_with(environment, None)
+    }
+
+    /// The same, but with `hosts` the driver knows only their names. They must outlive it.
+    pub fn start_with(&self, environment: &[(String, String)], hosts: Option<&Hosts>) -> Driver {
         let (program, arguments) = match &self.command {
             Some(line) => ("/bin/sh".into(), vec!["-c".to_owned(), format!("exec env {line}")]),
             None => (std::env::current_exe().expect("this executable"), vec![rust::ARGUMENT.to_owned()]),
         };
-        let mut command = Command::new(program);
+        let mut command = match hosts {
+            Some(hosts) => hosts.command(&program),
+            None => Command::new(program),
+        };
         command.args(arguments).env_remove("DRIFTKV_ZONE").envs(environment.iter().cloned());
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the driver starts");
         let (input, output) = (child.stdin.take().expect("a pipe"), child.stdout.take().expect("a pipe"));

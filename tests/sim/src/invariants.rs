@@ -41,6 +41,7 @@ mod retries_are_recognised;
 mod states_only_grow;
 mod unseen_siblings_stay;
 pub mod values;
+pub mod watches;
 pub use names::Invariant;
 use values::{Broken, Values};
 

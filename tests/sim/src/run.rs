@@ -4,7 +4,7 @@
 //! changes of the layout (`operators`) and of the members (`churn`), and the faults (`faults`).
 //! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
 //! In others, disks are copied (`stale_copies`). Runs with maps have a course of their own (`maps`).
-//! Every kind of run can have damaged records too (`damage`).
+//! Every kind of run can have damaged records too (`damage`), and clients that watch (`world/watchers`).
 
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
@@ -92,6 +92,8 @@ pub struct Options {
     pub mode: Mode,
     /// Whether records, hints and dedup records are damaged.
     pub has_damage: bool,
+    /// Whether further clients watch keys.
+    pub has_watches: bool,
 }
 
 /// The numbers of a run.
@@ -119,6 +121,8 @@ pub struct Counts {
     /// Records that were damaged, healed from one copy, merged and given up, and lost hints and groups
     /// of dedup records.
     pub damage: [usize; 6],
+    /// Watches that have reported a change, and that have reported none.
+    pub watches: [usize; 2],
 }
 
 impl Counts {
@@ -132,6 +136,7 @@ impl Counts {
         self.restored += other.restored;
         self.values.add(other.values);
         self.damage.iter_mut().zip(other.damage).for_each(|(sum, more)| *sum += more);
+        self.watches.iter_mut().zip(other.watches).for_each(|(sum, more)| *sum += more);
         self.reaped.iter_mut().zip(other.reaped).for_each(|(sum, more)| *sum += more);
         self.gone.iter_mut().zip(other.gone).for_each(|(sum, more)| *sum += more);
     }
@@ -154,12 +159,12 @@ pub fn key(n: u32) -> Key {
 
 /// Runs `seed`. The error says what is wrong, including a panic, and how to replay the run.
 pub fn check(seed: u64, mode: Mode) -> Result<Counts, String> {
-    check_with(seed, mode, false)
+    check_with(seed, Options { mode, ..Options::default() })
 }
 
-/// The same, with damage if `has_damage`.
-pub fn check_with(seed: u64, mode: Mode, has_damage: bool) -> Result<Counts, String> {
-    let outcome = std::panic::catch_unwind(|| run(seed, Options { mode, has_damage, ..Options::default() }));
+/// The same with any options.
+pub fn check_with(seed: u64, options: Options) -> Result<Counts, String> {
+    let outcome = std::panic::catch_unwind(|| run(seed, options));
     let why = match outcome {
         Ok(outcome) => match outcome.breaches.first() {
             None => return Ok(outcome.counts),
@@ -167,8 +172,9 @@ pub fn check_with(seed: u64, mode: Mode, has_damage: bool) -> Result<Counts, Str
         },
         Err(_) => "panics".to_owned(),
     };
-    let damage = if has_damage { " DAMAGE=1" } else { "" };
-    Err(format!("seed {seed} {why}\n  replay it with: make sim SEED={seed} TRACE=1 MODE={}{damage}", mode.name()))
+    let (mode, damage) = (options.mode.name(), if options.has_damage { " DAMAGE=1" } else { "" });
+    let watches = if options.has_watches { " WATCHES=1" } else { "" };
+    Err(format!("seed {seed} {why}\n  replay it with: make sim SEED={seed} TRACE=1 MODE={mode}{damage}{watches}"))
 }
 
 /// Runs `seed` to its end, or to the first violation.
@@ -187,6 +193,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     }
     let judge = Judge::new(layout(shape.config), shape.config, options.only);
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(options.is_traced));
+    start_watchers(&mut world, shape, options);
     let (mut clients, mut forger) = (Clients::new(shape), Forger::new(shape));
     let (mut faults, mut operators) = (Faults::new(shape), Operators::new(shape));
     let (mut churn, mut stale_copies) = (Churn::new(shape), StaleCopies::new(shape));
@@ -214,6 +221,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
             damage.repair(world);
         });
         Cast { shape, clients: &mut clients, faults: &mut faults, churn: &mut churn }.play(&mut world);
+        world.judge_watchers();
         for what in clients.history.broken() {
             world.judge.breach(Invariant::PromisesAreKept, what);
         }
@@ -229,6 +237,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
         reaped: world.judge.reaps.counts,
         restored: world.judge.was_restored().into(),
         damage: world.judge.damage.counts,
+        watches: world.watchers.counts,
         ..Counts::default()
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
@@ -238,6 +247,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
 fn run_led(seed: u64, shape: Shape, options: Options) -> Outcome {
     let judge = Judge::new(layout(shape.config), shape.config, options.only);
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(options.is_traced));
+    start_watchers(&mut world, shape, options);
     let (mut clients, mut faults, mut operators) = (Led::new(shape), Faults::new(shape), Operators::new(shape));
     let mut hunt = shape.hunts_leaders.then(Hunt::new);
     let (mut churn, mut stale_copies) = (Churn::new(shape), StaleCopies::new(shape));
@@ -264,6 +274,7 @@ fn run_led(seed: u64, shape: Shape, options: Options) -> Outcome {
             damage.repair(world);
         });
         Cast { shape, clients: &mut clients, faults: &mut faults, churn: &mut churn }.play(&mut world);
+        world.judge_watchers();
         clients.judge(&mut world);
     }
     let counts = Counts {
@@ -273,9 +284,16 @@ fn run_led(seed: u64, shape: Shape, options: Options) -> Outcome {
         reaped: world.judge.reaps.counts,
         restored: world.judge.was_restored().into(),
         damage: world.judge.damage.counts,
+        watches: world.watchers.counts,
         ..Counts::default()
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
+}
+
+fn start_watchers(world: &mut World, shape: Shape, options: Options) {
+    if options.has_watches {
+        world.start_watchers(&(0..shape.keys).map(key).collect::<Vec<_>>());
+    }
 }
 
 fn gone(world: &World) -> [usize; 3] {

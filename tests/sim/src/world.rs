@@ -34,10 +34,12 @@ mod members;
 pub mod network;
 mod planted;
 mod slow_links;
+pub mod watchers;
 use buckets::MapTuning;
 use machine::Machine;
 use network::Network;
 use slow_links::SlowLinks;
+use watchers::Watchers;
 
 /// The id of the cluster in every simulated run.
 pub const CLUSTER: ClusterId = ClusterId(77);
@@ -85,6 +87,7 @@ enum Due {
     Step { node: usize },
     Synced { node: usize, boot: u32, commit: CommitNo },
     Tick { node: usize },
+    Watchers,
 }
 
 /// The simulated cluster.
@@ -99,6 +102,8 @@ pub struct World {
     pub damage_lists: Vec<(usize, Vec<DamagedKey>)>,
     /// The key of each put that was sent.
     pub requests: BTreeMap<RequestId, Key>,
+    /// The clients that watch keys, if the run has any.
+    pub watchers: Watchers,
     /// The trace of the run.
     pub trace: Trace,
     /// Observes every event and checks the invariants.
@@ -162,6 +167,7 @@ impl World {
             replies: Vec::new(),
             damage_lists: Vec::new(),
             requests: BTreeMap::new(),
+            watchers: Watchers::default(),
             trace,
             judge,
             seed,

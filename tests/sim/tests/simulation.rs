@@ -65,9 +65,21 @@ fn five_hundred_seeds_with_maps_keep_their_promises() {
 #[test]
 fn a_hundred_seeds_of_each_mode_outlive_damage() {
     let mut all = Counts::default();
-    let runs = Mode::ALL.into_iter().flat_map(|mode| (0..100).map(move |seed| check_with(seed, mode, true)));
+    let runs = Mode::ALL.into_iter().flat_map(|mode| {
+        (0..100).map(move |seed| check_with(seed, Options { mode, has_damage: true, ..Options::default() }))
+    });
     let broken: Vec<String> = runs.filter_map(|run| run.map(|counts| all.add(counts)).err()).collect();
     assert!(broken.is_empty() && all.damage.iter().all(|count| *count > 10), "{all:?}; {}", broken.join("\n"));
+}
+
+#[test]
+fn in_thirty_seeds_of_each_mode_all_watchers_end_with_the_final_state() {
+    let mut all = Counts::default();
+    let options = Mode::ALL.map(|mode| Options { mode, has_watches: true, ..Options::default() });
+    let runs = options.into_iter().flat_map(|options| (0..30).map(move |seed| check_with(seed, options)));
+    let broken: Vec<String> = runs.filter_map(|run| run.map(|counts| all.add(counts)).err()).collect();
+    let is_lively = all.watches.iter().all(|count| *count > 300) && all.reaped[0] > 30;
+    assert!(broken.is_empty() && is_lively, "{all:?}; {}", broken.join("\n"));
 }
 
 #[test]

@@ -21,31 +21,39 @@ pub struct Listing<T>(BoxStream<'static, Result<T, Error>>);
 impl Bucket {
     /// Lists the keys that begin with `prefix` and have a value. Maps are left out.
     pub fn keys(&self, prefix: impl AsRef<[u8]>) -> Listing<Bytes> {
-        self.listing(owned(prefix), false, |listed| Ok(listed.key))
+        self.listing(self.first_page(prefix), |listed| (!listed.is_map).then_some(Ok(listed.key)))
     }
 
-    /// Lists the same keys with their values. A key with siblings is an [`Error::Siblings`], after which the
-    /// listing goes on.
+    /// Lists the keys that begin with `prefix` and have a map, a counter or a set.
+    pub fn maps(&self, prefix: impl AsRef<[u8]>) -> Listing<Bytes> {
+        let first = ListRequest { with_maps: true, ..self.first_page(prefix) };
+        self.listing(first, |listed| listed.is_map.then_some(Ok(listed.key)))
+    }
+
+    /// Lists what [`Bucket::keys`] does, with the values. A key with siblings is an [`Error::Siblings`], after which
+    /// the listing goes on.
     pub fn items(&self, prefix: impl AsRef<[u8]>) -> Listing<(Bytes, Bytes)> {
-        self.listing(owned(prefix), true, |ListedKey { key, values, .. }| {
-            only_value(&key, values).map(|value| (key, value.unwrap_or_default()))
+        // A node refuses to leave out maps silently where values are asked for.
+        let first = ListRequest { with_values: true, with_maps: true, ..self.first_page(prefix) };
+        self.listing(first, |ListedKey { key, values, is_map, .. }| {
+            (!is_map).then(|| only_value(&key, values).map(|value| (key, value.unwrap_or_default())))
         })
+    }
+
+    pub(super) fn first_page(&self, prefix: impl AsRef<[u8]>) -> ListRequest {
+        ListRequest { bucket: self.name.to_string(), prefix: owned(prefix), r: self.r, ..ListRequest::default() }
     }
 
     fn listing<T: Send + 'static>(
         &self,
-        prefix: Bytes,
-        with_values: bool,
-        item: fn(ListedKey) -> Result<T, Error>,
+        first: ListRequest,
+        item: fn(ListedKey) -> Option<Result<T, Error>>,
     ) -> Listing<T> {
-        // A node refuses to leave out maps silently where values are asked for.
-        let (bucket, with_maps) = (self.name.to_string(), with_values);
-        let first = ListRequest { bucket, prefix, with_values, with_maps, r: self.r, ..ListRequest::default() };
         let pages = stream::unfold(Some((self.clone(), first)), move |state| async move {
             let (bucket, request) = state?;
             Some(match bucket.page(&request).await {
                 Ok(page) => {
-                    let items = page.keys.into_iter().filter(|listed| !listed.is_map).map(item).collect();
+                    let items = page.keys.into_iter().filter_map(item).collect();
                     let next = ListRequest { page_token: page.next_page_token, ..request };
                     (items, (!next.page_token.is_empty()).then_some((bucket, next)))
                 }

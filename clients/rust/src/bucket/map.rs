@@ -1,5 +1,6 @@
 //! The handle of a map, and its two views as a counter and as a set.
-//! Not here: how maps merge, which the nodes do (docs/values.md).
+//! Not here: their expiries (`expiries`), watching them (`watch`), and how maps merge, which the nodes do
+//! (docs/values.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +12,8 @@ use crate::{Bytes, Error, MapUpdate};
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Map {
-    bucket: Bucket,
-    key: Bytes,
+    pub(super) bucket: Bucket,
+    pub(super) key: Bytes,
 }
 
 /// What a map holds. One name can have both a field and a counter.
@@ -28,12 +29,12 @@ pub struct MapContent {
 /// A map's counter with the empty name.
 #[derive(Clone, Debug)]
 #[must_use]
-pub struct Counter(Map);
+pub struct Counter(pub(super) Map);
 
 /// A map whose fields are empty. Their names are the members.
 #[derive(Clone, Debug)]
 #[must_use]
-pub struct Set(Map);
+pub struct Set(pub(super) Map);
 
 impl Bucket {
     /// The map of a key. It has nothing to do with the value of that key.
@@ -128,6 +129,11 @@ impl Counter {
     pub async fn add(&self, amount: i64) -> Result<i64, Error> {
         self.0.add("", amount).await
     }
+
+    /// Removes the counter with its expiry, and all else that its map holds.
+    pub async fn clear(&self) -> Result<(), Error> {
+        self.0.clear().await
+    }
 }
 
 impl Set {
@@ -144,5 +150,10 @@ impl Set {
     /// Removes these members.
     pub async fn remove(&self, members: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Result<(), Error> {
         self.0.remove(members).await
+    }
+
+    /// Removes all members, and all else that its map holds.
+    pub async fn clear(&self) -> Result<(), Error> {
+        self.0.clear().await
     }
 }

@@ -2,21 +2,15 @@
 //!
 //! Invariant: a write gets its request id before its first attempt, and all attempts carry it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::{Bucket, Ttl};
-use crate::nodes::{Attempt, RequestInfo};
+use crate::nodes::{Attempt, RequestInfo, Turn};
 use crate::v1::{GetReply, Intent, ListReply, ListRequest, MapReply, ReadMode};
 use crate::{Bytes, Client, Destination, GetOptions, KvError, MapUpdate, PutOptions, REQUEST_ID_BYTES, Session};
-
-/// What carries a request.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Via {
-    Unary,
-    Session,
-}
 
 /// A put, or a delete if it has no value.
 #[derive(Debug)]
@@ -38,14 +32,12 @@ impl Write {
 }
 
 impl Bucket {
-    pub(super) async fn read(&self, key: &Bytes, via: Via) -> Result<GetReply, KvError> {
-        let call = |mut attempt: Attempt| async move {
-            match via {
-                Via::Unary => self.client(&attempt)?.get(&self.name, key.clone(), self.get_options(&attempt)).await,
-                Via::Session => {
-                    let session = self.session(&mut attempt).await?;
-                    session.get(&self.name, key.clone(), self.get_options(&attempt)).await
-                }
+    pub(super) async fn read(&self, key: &Bytes) -> Result<GetReply, KvError> {
+        let call = |attempt: Attempt| async move {
+            let (bucket, key, options) = (&*self.name, key.clone(), self.get_options(&attempt));
+            match self.session(&attempt).await? {
+                Some(session) => session.get(bucket, key, options).await,
+                None => self.client(&attempt)?.get(bucket, key, options).await,
             }
         };
         let reply = self.send(self.reading(Destination::of_value(&self.name, key)), call).await?;
@@ -53,26 +45,23 @@ impl Bucket {
         Ok(reply)
     }
 
-    pub(super) async fn write(&self, write: Write, via: Via) -> Result<(), KvError> {
+    pub(super) async fn write(&self, write: Write) -> Result<(), KvError> {
         let Write { key, value, intent, context } = write;
         if value.is_some() {
             self.check_ttl()?;
         }
         let (key, value, options) = (&key, &value, &PutOptions { intent, context, ..self.put_options() });
-        let call = |mut attempt: Attempt| async move {
-            let (bucket, key) = (&*self.name, key.clone());
-            match (via, value.clone()) {
-                (_, None) => self.client(&attempt)?.delete(bucket, key, of_attempt(options, &attempt)).await,
-                (Via::Unary, Some(value)) => {
-                    self.client(&attempt)?.put(bucket, key, value, of_attempt(options, &attempt)).await
-                }
-                (Via::Session, Some(value)) => {
-                    let session = self.session(&mut attempt).await?;
-                    session.put(bucket, key, value, of_attempt(options, &attempt)).await
-                }
+        let call = |attempt: Attempt| async move {
+            let (bucket, key, options) = (&*self.name, key.clone(), of_attempt(options, &attempt));
+            match (self.session(&attempt).await?, value.clone()) {
+                (Some(session), Some(value)) => session.put(bucket, key, value, options).await,
+                (Some(session), None) => session.delete(bucket, key, options).await,
+                (None, Some(value)) => self.client(&attempt)?.put(bucket, key, value, options).await,
+                (None, None) => self.client(&attempt)?.delete(bucket, key, options).await,
             }
         };
-        let reply = self.send(self.writing(Destination::of_value(&self.name, key)), call).await?;
+        let info = self.writing(Destination::of_value(&self.name, key), value.as_ref().map_or(0, Bytes::len));
+        let reply = self.send(info, call).await?;
         self.nodes.learn(reply.layout_version, reply.by.as_ref());
         Ok(())
     }
@@ -90,33 +79,47 @@ impl Bucket {
         self.check_ttl()?;
         let options = &self.put_options();
         let call = |attempt: Attempt| async move {
-            let options = of_attempt(options, &attempt);
-            self.client(&attempt)?.update_map(&self.name, key.clone(), update.clone(), options).await
+            let (bucket, key, options) = (&*self.name, key.clone(), of_attempt(options, &attempt));
+            match self.session(&attempt).await? {
+                Some(session) => session.update_map(bucket, key, update.clone(), options).await,
+                None => self.client(&attempt)?.update_map(bucket, key, update.clone(), options).await,
+            }
         };
-        let reply = self.send(self.writing(Destination::of_map(&self.name, key)), call).await?;
+        let reply = self.send(self.writing(Destination::of_map(&self.name, key), update.size_bytes()), call).await?;
         self.nodes.learn(reply.layout_version, reply.by.as_ref());
         Ok(reply)
     }
 
     pub(super) async fn page(&self, request: &ListRequest) -> Result<ListReply, KvError> {
         let call = |attempt: Attempt| async move { self.client(&attempt)?.list(request.clone()).await };
-        self.send(RequestInfo { destination: None, is_write: false, timeout: self.timeout }, call).await
+        self.send(RequestInfo::of_any_node(self.timeout), call).await
     }
 
     async fn send<T, Call>(&self, info: RequestInfo, call: impl Fn(Attempt) -> Call) -> Result<T, KvError>
     where
         Call: Future<Output = Result<T, KvError>>,
     {
+        self.check_name()?;
+        self.nodes.send(info, call).await
+    }
+
+    pub(super) fn check_name(&self) -> Result<(), KvError> {
         // A node would take it for `default`, and an unset variable must not write there.
         if self.name.is_empty() {
             return Err(KvError::invalid_argument("the name of the bucket is empty; the usual one is `default`"));
         }
-        self.nodes.send(info, call).await
+        Ok(())
     }
 
     /// The same handle, with the time that is left of a call that has begun at `began`.
     pub(super) fn since(&self, began: Instant) -> Self {
         self.with_timeout(self.timeout.saturating_sub(began.elapsed()))
+    }
+
+    /// The same handle for the next key of a batch. Its time has begun with the last result of that batch.
+    pub(super) fn in_batch(&self, turn: Arc<Turn>) -> Self {
+        let handle = self.since(turn.progress());
+        Self { batch: Some(turn), ..handle }
     }
 
     pub(super) fn check_ttl(&self) -> Result<(), KvError> {
@@ -134,13 +137,14 @@ impl Bucket {
         })
     }
 
-    fn reading(&self, destination: Destination) -> RequestInfo {
+    pub(super) fn reading(&self, destination: Destination) -> RequestInfo {
         let destination = Some(destination.as_eventual_read(self.mode == ReadMode::Eventual));
-        RequestInfo { destination, is_write: false, timeout: self.timeout }
+        RequestInfo { destination, is_write: false, payload_bytes: 0, timeout: self.timeout, batch: self.batch.clone() }
     }
 
-    fn writing(&self, destination: Destination) -> RequestInfo {
-        RequestInfo { destination: Some(destination), is_write: true, timeout: self.timeout }
+    fn writing(&self, destination: Destination, payload_bytes: usize) -> RequestInfo {
+        let (destination, batch) = (Some(destination), self.batch.clone());
+        RequestInfo { destination, is_write: true, payload_bytes, timeout: self.timeout, batch }
     }
 
     fn get_options(&self, attempt: &Attempt) -> GetOptions {
@@ -153,7 +157,7 @@ impl Bucket {
     }
 
     fn client(&self, attempt: &Attempt) -> Result<Client, KvError> {
-        let client = &attempt.node.client;
+        let client = attempt.connection.client();
         let client = self.plain_ttl().map_or_else(|| client.clone(), |ttl| client.with_ttl(ttl));
         match &self.traceparent {
             Some(traceparent) => client.traced(traceparent),
@@ -161,18 +165,19 @@ impl Bucket {
         }
     }
 
-    /// The Session of the attempt's node. The time that it takes to open it is taken from the attempt.
-    async fn session(&self, attempt: &mut Attempt) -> Result<Session, KvError> {
-        let began = Instant::now();
-        let mut session = attempt.node.session(attempt.timeout).await?;
-        attempt.timeout = attempt.timeout.saturating_sub(began.elapsed());
+    /// The Session that carries the attempt, if it belongs to a batch.
+    async fn session(&self, attempt: &Attempt) -> Result<Option<Session>, KvError> {
+        if self.batch.is_none() {
+            return Ok(None);
+        }
+        let mut session = attempt.connection.session().await?;
         if let Some(ttl) = self.plain_ttl() {
             session = session.with_ttl(ttl);
         }
         if let Some(traceparent) = &self.traceparent {
             session = session.traced(traceparent);
         }
-        Ok(session)
+        Ok(Some(session))
     }
 }
 

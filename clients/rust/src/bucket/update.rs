@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
-use super::request::{Via, Write};
+use super::request::Write;
 use super::{Bucket, Ttl, owned};
 use crate::error::only_value;
 use crate::update::{PAUSE_FIRST, PAUSE_MAX, is_outrun};
@@ -64,7 +64,7 @@ impl Bucket {
             let writer =
                 Self { ttl: self.ttl.or_else(|| rest(&read.siblings, SystemTime::now())), ..self.since(began) };
             let Some(write) = replacing(key, new.clone(), read) else { return Ok(None) };
-            match writer.write(write, Via::Unary).await {
+            match writer.write(write).await {
                 Ok(()) => return Ok(new),
                 // The pause must leave time for another read and write.
                 Err(error) if is_outrun(&error) && pause * 2 < self.since(began).timeout => conflict = Some(error),
@@ -78,12 +78,12 @@ impl Bucket {
     /// Reads linearizably if the cluster has a leader. A client learns that from its first reply.
     async fn read_newest(&self, key: &Bytes, began: Instant) -> Result<GetReply, KvError> {
         if !self.nodes.has_leader() {
-            let read = self.since(began).read(key, Via::Unary).await?;
+            let read = self.since(began).read(key).await?;
             if read.by.is_none() || self.mode != ReadMode::Eventual {
                 return Ok(read);
             }
         }
-        self.since(began).with_read_mode(ReadMode::Linearizable).read(key, Via::Unary).await
+        self.since(began).with_read_mode(ReadMode::Linearizable).read(key).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! One address, with its connection, its Session, and whether it is well.
+//! One address, with its connections and whether it is well.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,18 +7,19 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 
-use crate::{Client, Connector, KvError, Session};
-
-/// How many requests all calls for many keys may have in flight at one node.
-const SESSION_IN_FLIGHT: usize = 1_024;
+use super::blame::speaks_against_the_node;
+use crate::v1::RingReply;
+use crate::{Connection, Connector, KvError, Link, WatchPool};
 
 #[derive(Debug)]
-pub(crate) struct Node {
-    pub(crate) address: String,
-    /// It repeats no request.
-    pub(crate) client: Client,
-    connector: Connector,
-    session: Mutex<Option<Session>>,
+pub(super) struct Node {
+    pub(super) address: String,
+    pub(super) calls: Link,
+    /// Batches have a connection of their own, so that single calls do not queue behind them.
+    pub(super) batches: Link,
+    pub(super) watches: Arc<WatchPool>,
+    /// It is held while the health of the node is checked.
+    checking: Mutex<()>,
     is_given: bool,
     is_well: AtomicBool,
     is_probed: AtomicBool,
@@ -39,10 +40,11 @@ impl Node {
 
     fn new(connector: &Connector, address: String, is_given: bool) -> Result<Arc<Self>, KvError> {
         Ok(Arc::new(Self {
-            client: connector.client([&address])?.once(),
+            calls: Link::new(connector, &address)?,
+            batches: Link::new(connector, &address)?,
+            watches: Arc::new(WatchPool::new(connector, &address)),
             address,
-            connector: connector.clone(),
-            session: Mutex::default(),
+            checking: Mutex::default(),
             is_given,
             is_well: AtomicBool::new(is_given),
             is_probed: AtomicBool::new(false),
@@ -50,16 +52,31 @@ impl Node {
         }))
     }
 
-    /// The Session to this node. It is opened if there is none or it has ended, which may take `time`.
-    pub(crate) async fn session(&self, time: Duration) -> Result<Session, KvError> {
-        let open = async {
-            let mut kept = self.session.lock().await;
-            match kept.as_ref().filter(|session| !session.is_closed()) {
-                Some(session) => Ok(session.clone()),
-                None => Ok(kept.insert(self.connector.session(&self.address, SESSION_IN_FLIGHT).await?).clone()),
-            }
+    /// Asks for the ring once. Connecting may take `time`, and so may the answer.
+    pub(super) async fn ring(&self, time: Duration) -> Result<RingReply, KvError> {
+        let connection = self.calls.connection(time).await?;
+        let ring = connection.client().ring(time).await;
+        if ring.as_ref().is_err_and(KvError::is_silence) {
+            connection.retire_if_silent_for(time);
+        }
+        ring
+    }
+
+    /// Checks the health of the node, unless another check is under way.
+    pub(super) async fn is_found_unwell(&self, time: Duration) -> bool {
+        let Ok(_only_one) = self.checking.try_lock() else { return false };
+        let health = match self.calls.connection(time).await {
+            Ok(connection) => self.check_health(&connection, time).await,
+            Err(error) => Err(error),
         };
-        timeout(time, open).await.unwrap_or_else(|_| Err(KvError::silence(&self.address, time, false)))
+        health.is_err_and(|error| speaks_against_the_node(&error))
+    }
+
+    async fn check_health(&self, connection: &Connection, time: Duration) -> Result<(), KvError> {
+        timeout(time, connection.check_health()).await.unwrap_or_else(|_| {
+            connection.retire_if_silent_for(time);
+            Err(KvError::silence(&self.address, time, false))
+        })
     }
 
     pub(super) fn is_well(&self) -> bool {

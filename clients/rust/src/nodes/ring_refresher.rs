@@ -48,7 +48,7 @@ async fn fetch(known: &Known, probed: &mut Probed) -> bool {
     sources.sort_by_key(|(node, _)| !node.is_well());
     let mut are_all_old = true;
     for (node, is_given) in sources {
-        let outcome = node.client.ring(ASK_TIMEOUT).await;
+        let outcome = node.ring(ASK_TIMEOUT).await;
         // The first reply of an upgraded node has a version, which wakes the ring refresher.
         are_all_old &= outcome.as_ref().is_err_and(|error| error.grpc == Code::Unimplemented);
         let Ok(ring) = outcome else { continue };
@@ -89,7 +89,7 @@ fn adopt(known: &Known, probed: &mut Probed, ring: RingReply, is_from_given: boo
 async fn probe(node: Arc<Node>, (cluster_id, name, _): Identity) {
     let mut pause = PAUSE_FIRST;
     loop {
-        let ring = node.client.ring(ASK_TIMEOUT).await;
+        let ring = node.ring(ASK_TIMEOUT).await;
         if ring.is_ok_and(|ring| ring.cluster_id == cluster_id && ring.answered_by == name) {
             let confirmed = tokio::time::Instant::now();
             node.confirm().await;

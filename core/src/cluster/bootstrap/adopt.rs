@@ -80,6 +80,7 @@ impl Node {
         if !planted(Bug::HandoffOutlivesItsRow) {
             self.hints.give_up(changed);
         }
+        self.watches.read_again(self.shared.now(), |key| changed.contains(&self.shared.partition_of(key)));
         self.restart_puts(store, changed)?;
         self.restart_fetches(store, changed)
     }

@@ -178,6 +178,7 @@ fn fetch() -> Fetch {
         is_first_attempt: false,
         remaining_ms: 0,
         as_fallback: false,
+        is_watched: false,
     }
 }
 

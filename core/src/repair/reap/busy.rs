@@ -65,8 +65,7 @@ impl BusyMaps {
     /// Begins to track a map. That lasts a little longer than the wait of an idle map, which needs no pause.
     pub(super) fn track(&mut self, key: &Key, state: &State, age: Time, reap_after_ms: u64) {
         if self.tracked.len() < TRACKED_MAX {
-            // The key of a request would keep the buffer of its whole message alive.
-            let key = Key::new(key.bucket().to_vec(), key.key().to_vec());
+            let key = key.detached();
             self.due.insert((age.plus(reap_after_ms).plus(reap_after_ms / 8), key.clone()));
             self.tracked.insert(key, Tracked { old: state.context(), written_at: Some(age), failures: 0 });
         }

@@ -134,7 +134,7 @@ impl Reaping {
             && !planted(Bug::BusyMapNeverCompacted)
     }
 
-    /// Begins to compact the first of the watched maps that is due and worth it.
+    /// Begins to compact the first of the tracked maps that is due and worth it.
     pub(super) fn look_at_busy_maps(&mut self, store: &dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
         let (age, settings) = (self.backlog.age, &shared.settings);
         let free = settings.cluster.replication_factor as usize + BUSY_GARBAGE_FREE;

@@ -1,6 +1,6 @@
 //! Refuses the keys and puts that are not valid, before they cost a disk access.
 
-use crate::base::config::TTL_MS_MAX;
+use crate::base::config::{Limits, TTL_MS_MAX};
 use crate::base::id::Key;
 use crate::data::causality::Context;
 use crate::data::minting::{COUNTER_MAX, Minting};
@@ -9,11 +9,12 @@ use crate::serve::maps;
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Intent, Put};
 
-pub(super) fn check_key(shared: &Shared, key: &Key) -> Result<(), Failure> {
+/// Refuses a key that is empty or too long.
+pub fn check_key(limits: Limits, key: &Key) -> Result<(), Failure> {
     if key.key().is_empty() {
         return Err(Failure::InvalidArgument("the key is empty; it needs at least one byte".to_owned()));
     }
-    let bytes_max = u64::from(shared.settings.cluster.limits.key_bytes_max);
+    let bytes_max = u64::from(limits.key_bytes_max);
     for (what, part) in [("the key", key.key()), ("the bucket", &key.bucket_name())] {
         if part.len() as u64 > bytes_max {
             return Err(Failure::TooLarge { what: what.to_owned(), bytes: part.len() as u64, bytes_max });
@@ -24,8 +25,8 @@ pub(super) fn check_key(shared: &Shared, key: &Key) -> Result<(), Failure> {
 
 /// Fills in the defaults of `put`, and returns its context.
 pub(super) fn check_put(shared: &Shared, minting: &Minting, put: &mut Put) -> Result<Context, Failure> {
-    check_key(shared, &put.key)?;
     let limits = shared.settings.cluster.limits;
+    check_key(limits, &put.key)?;
     let bytes = put.value.as_ref().map_or(0, |v| v.len() as u64);
     let bytes_max = u64::from(limits.value_bytes_max);
     if bytes > bytes_max && put.intent != Intent::Update {

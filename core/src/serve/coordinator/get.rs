@@ -37,6 +37,7 @@ use crate::data::record::state_hash;
 use crate::node::Node;
 use crate::serve::quorum::Quorum;
 use crate::serve::replica::replica;
+use crate::serve::watch;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Reply};
 use crate::shared::message::FetchReply;
@@ -106,6 +107,10 @@ pub(crate) struct FetchOp {
 impl FetchOp {
     fn is_monotonic(&self) -> bool {
         matches!(self.reader, Reader::Client { is_monotonic: true, .. })
+    }
+
+    fn is_watched(&self) -> bool {
+        matches!(self.reader, Reader::Client { token, .. } if watch::is_read(token))
     }
 
     /// Counts the answer of `node`, whose state has this hash. A stand-in that holds nothing is
@@ -182,7 +187,7 @@ impl Node {
         at: Time,
         get: Get,
     ) -> Result<(), StoreError> {
-        let r = check_key(&self.shared, &get.key)
+        let r = check_key(self.shared.settings.cluster.limits, &get.key)
             .and_then(|()| self.shared.quorum_of("r", get.r, self.shared.settings.cluster.read_quorum));
         let r = match r {
             Ok(r) => r,
@@ -434,6 +439,7 @@ impl Node {
 
     fn answer(&mut self, token: u64, release: Release, key: &Key, fold: &State, achieved: Achieved) {
         let wall_ms = self.shared.wall_ms();
+        self.watches.on_fold(token, fold, wall_ms);
         if key.is_map() {
             let reply = Reply::Map { entries: map::entries(fold, wall_ms), achieved, was_applied: false, by: None };
             return self.shared.respond(Origin::Client(token), release, Ok(reply));

@@ -18,7 +18,7 @@
 //! - A put goes on after its reply until every replica has acknowledged it or was replaced. After
 //!   the deadline only a surplus hint can replace one.
 //! - The sibling cap counts all write events of the key, tombstones too. It refuses only puts that
-//!   cover none of them.
+//!   cover none of them, and never an overwrite.
 
 mod copies;
 mod reads;
@@ -296,7 +296,11 @@ impl Node {
         }
         // Values that nobody sees any more must not fill the cap.
         start.context.join(&local.record.state.expired(wall_ms));
-        if let Err(failure) = check_siblings(&self.shared, &start, &local.record.state) {
+        // At the cap, an overwrite takes this record as its newest read, and so is never refused.
+        if start.put.intent == Intent::OverwriteAll && check_siblings(&self.shared, &start, held).is_err() {
+            start.context.join(&held.context());
+        }
+        if let Err(failure) = check_siblings(&self.shared, &start, held) {
             self.shared.respond(start.origin, Release::AfterSync, Err(failure));
             return Ok(());
         }

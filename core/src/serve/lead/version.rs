@@ -42,7 +42,7 @@ pub(super) fn token_of(shown: &[Payload], cluster: ClusterId, key: &Key) -> Byte
 
 /// Reads a token back.
 /// Errors: it is damaged, or was made for another cluster, bucket or key.
-pub(super) fn from_token(token: &Bytes, cluster: ClusterId, key: &Key) -> Result<Option<RequestId>, Malformed> {
+pub(crate) fn from_token(token: &Bytes, cluster: ClusterId, key: &Key) -> Result<Option<RequestId>, Malformed> {
     let mut r = Reader::new(token.clone());
     let (version, has_value, request, _checksum) = (r.u8()?, r.u8()?, r.u128()?, r.u64()?);
     r.end()?;

@@ -53,7 +53,7 @@ macro_rules! replica {
             &mut $node.covered,
             &mut $node.admission,
             &mut $node.quotas,
-            &mut [&mut $node.antientropy, &mut $node.healing, &mut $node.reaping],
+            &mut [&mut $node.antientropy, &mut $node.healing, &mut $node.reaping, &mut $node.watches],
         )
     };
 }

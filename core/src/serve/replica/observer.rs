@@ -1,4 +1,4 @@
-//! How anti-entropy, healing and reaping follow the records of this node, although no writer knows them.
+//! How anti-entropy, healing, reaping and watches follow the records of this node, although no writer knows them.
 //!
 //! Invariant: an observer changes only its own memory, so the order of the observers does not matter.
 

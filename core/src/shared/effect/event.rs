@@ -43,6 +43,8 @@ pub enum Event {
     OldMark(Incarnation),
     /// A message was ignored, because it came from a copy of this peer or from one of its earlier boots.
     OtherProcess(Incarnation),
+    /// This node has told another one that a key which it watches was saved.
+    WatchNotified,
     /// A damaged record was replaced by a copy that lacks nothing of it.
     RecordHealed,
     /// A damaged record was replaced by the merge of all other readers.
@@ -84,6 +86,7 @@ impl Event {
             Event::ProvisionalsSettled(_) => "maps_settled",
             Event::MapCompacted => "tallies_combined",
             Event::MapCompactionFailed => "tidyings_failed",
+            Event::WatchNotified => "watch_notifications",
             Event::RecordHealed => "records_healed",
             Event::RecordMerged(_) => "records_merged",
             Event::RecordGivenUp(_) => "records_given_up",

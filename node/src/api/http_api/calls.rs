@@ -8,14 +8,15 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use driftkv_json::{self as json, encoding};
 use driftkv_proto::v1;
+use driftkv_proto::v1::watch_reply::Read;
 use tonic::Code;
 
 use super::body::with_body;
 use super::conditions::{self, Tags};
 use super::headers::{self, Condition, Write};
 use super::target::Target;
-use super::{Call, Header, Operation, Problem, Shared, reply};
-use crate::api::entry::{CallInfo, KvApi};
+use super::{Call, Header, Operation, Problem, Shared, reply, watch};
+use crate::api::entry::{CallInfo, KvApi, Reserved};
 use crate::api::metadata::call_info;
 use crate::api::refusal::Refusal;
 use crate::connections::ConnectInfo;
@@ -44,7 +45,8 @@ pub async fn answer(shared: &Shared, operation: &Operation, head: Parts, body: B
     let target = Target::read(operation, &head.uri)?;
     headers::check(operation, &head.headers, shared.has_leader())?;
     let asked = async || {
-        let (kv, wants_json) = (shared.kv.service().await?.into_api(), headers::wants_json(&head.headers));
+        let kv = shared.kv.service().await?.into_api();
+        let wants_json = target.wants_json.unwrap_or_else(|| headers::wants_json(&head.headers));
         let reader = reply::Reader {
             client: head.extensions.get::<ConnectInfo>().map(|connection| connection.client.clone()),
             user: head.extensions.get().map(AuthContext::user).unwrap_or_default(),
@@ -53,21 +55,41 @@ pub async fn answer(shared: &Shared, operation: &Operation, head: Parts, body: B
         Ok::<_, Problem>(Asked { shared, kv, call: operation.call, head, target, wants_json, reader })
     };
     match operation.call {
-        Call::Get => asked().await?.get().await,
+        Call::Get | Call::GetMap => asked().await?.read().await,
         Call::Put | Call::Delete => asked().await?.write(body).await,
         Call::List => asked().await?.list().await,
-        Call::GetMap => asked().await?.get_map().await,
         Call::Update | Call::Clear => asked().await?.update(body).await,
         Call::Describe => Ok(with_body(StatusCode::OK, reply::JSON, OPENAPI.into())),
     }
 }
 
 impl Asked<'_> {
-    async fn get(self) -> Result<Response, Problem> {
+    async fn read(mut self) -> Result<Response, Problem> {
+        let (get, watch) = (reading(&self.target), watch::asked(&self.target, &self.head.headers)?);
         let wanted = Tags::read(Header::IfMatch, &self.head.headers)?;
+        let call = call_info(&self.head.headers, std::mem::take(&mut self.head.extensions));
+        match (watch, self.call == Call::GetMap) {
+            (Some(watch), is_map) => self.watch(call, v1::WatchRequest { get: Some(get), is_map, ..watch }).await,
+            (None, true) => self.show_map(self.kv.get_map(call, get).await?).await,
+            (None, false) => self.show_value(self.kv.get(call, get).await?, wanted).await,
+        }
+    }
+
+    async fn watch(&self, call: CallInfo, watch: v1::WatchRequest) -> Result<Response, Problem> {
+        let Reserved { reply: v1::WatchReply { read, is_changed, bookmark }, held } =
+            self.kv.watch(call, watch).await?;
+        let response = match read.filter(|_| is_changed) {
+            Some(Read::Get(reply)) => self.show_value(Reserved { reply, held }, None).await?,
+            Some(Read::Map(reply)) => self.show_map(Reserved { reply, held }).await?,
+            None => reply::not_modified(),
+        };
+        Ok(watch::with_bookmark(response, &bookmark))
+    }
+
+    /// `wanted`: the tags of `If-Match`.
+    async fn show_value(&self, read: Reserved<v1::GetReply>, wanted: Option<Tags>) -> Result<Response, Problem> {
         // The whole value is never a wrong answer, so a malformed list matches nothing.
         let unwanted = Tags::read(Header::IfNoneMatch, &self.head.headers).unwrap_or_default();
-        let read = self.kv.get(info(self.head), reading(&self.target)).await?;
         let context = encoding::of_read_context(&read.reply.context);
         let status = match read.reply.siblings.len() {
             0 => StatusCode::NOT_FOUND,
@@ -208,8 +230,8 @@ impl Asked<'_> {
         reply::json(StatusCode::OK, page, &self.reader, json::Page::new).await
     }
 
-    async fn get_map(self) -> Result<Response, Problem> {
-        let (read, key) = (self.kv.get_map(info(self.head), reading(&self.target)).await?, key(&self.target));
+    async fn show_map(&self, read: Reserved<v1::MapReply>) -> Result<Response, Problem> {
+        let key = key(&self.target);
         reply::json(StatusCode::OK, read, &self.reader, |read| json::MapRead::new(key, read)).await
     }
 

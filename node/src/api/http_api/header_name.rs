@@ -4,7 +4,7 @@ use axum::http::HeaderMap;
 
 use super::Problem;
 
-/// A header that changes what a write does.
+/// A header that changes what a request does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Header {
@@ -13,6 +13,7 @@ pub enum Header {
     IfNoneMatch,
     IdempotencyKey,
     Retry,
+    Since,
 }
 
 impl Header {
@@ -24,6 +25,7 @@ impl Header {
             Header::IfNoneMatch => "If-None-Match",
             Header::IdempotencyKey => "Idempotency-Key",
             Header::Retry => "Driftkv-Retry",
+            Header::Since => "Driftkv-Since",
         }
     }
 

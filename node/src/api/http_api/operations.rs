@@ -2,24 +2,26 @@
 
 use axum::http::Method;
 
-use super::Header::{self, Context, IdempotencyKey, IfMatch, IfNoneMatch, Retry};
-use super::Parameter::{self, Base64, Limit, MaxAge, Mode, PageToken, Prefix, R, Timeout, Ttl, Values, W};
+use super::Header::{self, Context, IdempotencyKey, IfMatch, IfNoneMatch, Retry, Since};
+use super::Parameter::{
+    self, Base64, Format, Limit, MaxAge, Mode, PageToken, Prefix, R, Timeout, Ttl, Values, W, Wait,
+};
 
 const KEYS: &str = "/v1/buckets/{bucket}/keys";
 const KEY: &str = "/v1/buckets/{bucket}/keys/{key}";
 const MAP: &str = "/v1/buckets/{bucket}/maps/{key}";
 
-const READS: &[Parameter] = &[R, Mode, MaxAge, Timeout, Base64];
-const WRITES: &[Parameter] = &[R, W, Ttl, Timeout, Base64];
-const DELETES: &[Parameter] = &[R, W, Timeout, Base64];
+const READS: &[Parameter] = &[R, Mode, MaxAge, Timeout, Base64, Format, Wait];
+const WRITES: &[Parameter] = &[R, W, Ttl, Timeout, Base64, Format];
+const DELETES: &[Parameter] = &[R, W, Timeout, Base64, Format];
 
 /// All routes, with those of one path together. Each `GET` also answers `HEAD`.
 pub static OPERATIONS: [Operation; 8] = [
-    operation(Call::Get, Method::GET, KEY, READS, &[IfMatch, IfNoneMatch]),
+    operation(Call::Get, Method::GET, KEY, READS, &[IfMatch, IfNoneMatch, Since]),
     operation(Call::Put, Method::PUT, KEY, WRITES, &[Context, IfMatch, IfNoneMatch, IdempotencyKey, Retry]),
     operation(Call::Delete, Method::DELETE, KEY, DELETES, &[Context, IfMatch, IdempotencyKey, Retry]),
-    operation(Call::List, Method::GET, KEYS, &[Prefix, Limit, PageToken, Values, R, Base64], &[]),
-    operation(Call::GetMap, Method::GET, MAP, READS, &[]),
+    operation(Call::List, Method::GET, KEYS, &[Prefix, Limit, PageToken, Values, R, Base64, Format], &[]),
+    operation(Call::GetMap, Method::GET, MAP, READS, &[Since]),
     operation(Call::Update, Method::PATCH, MAP, WRITES, &[IdempotencyKey, Retry]),
     operation(Call::Clear, Method::DELETE, MAP, DELETES, &[IdempotencyKey, Retry]),
     operation(Call::Describe, Method::GET, "/v1/openapi.json", &[], &[]),

@@ -14,7 +14,8 @@ use crate::api::refusal::Refusal;
 use crate::api::status;
 
 /// The terms of gRPC in the messages of core, and what the same thing is called here.
-const HTTP_TERMS: [(&str, &str); 6] = [
+const HTTP_TERMS: [(&str, &str); 7] = [
+    ("since:", "Driftkv-Since:"),
     ("page_token:", "pageToken:"),
     ("ttl_ms:", "ttl:"),
     ("max_age_ms", "maxAge"),

@@ -28,6 +28,8 @@ pub enum Parameter {
     PageToken,
     Values,
     Base64,
+    Format,
+    Wait,
 }
 
 /// What the path and the query say. What they leave out has the default of gRPC.
@@ -43,6 +45,9 @@ pub struct Target {
     pub limit: u32,
     pub page_token: Bytes,
     pub with_values: bool,
+    /// `None` leaves the form of the answer to the header `Accept`.
+    pub wants_json: Option<bool>,
+    pub wait_ms: u32,
     is_bucket_base64: bool,
     is_key_base64: bool,
 }
@@ -62,6 +67,8 @@ impl Parameter {
             Parameter::PageToken => "pageToken",
             Parameter::Values => "values",
             Parameter::Base64 => "base64",
+            Parameter::Format => "format",
+            Parameter::Wait => "wait",
         }
     }
 }
@@ -116,6 +123,9 @@ impl Target {
             (Parameter::Limit, _) => self.limit = count()?,
             (Parameter::Timeout, _) => self.options.timeout_ms = short_span()?,
             (Parameter::MaxAge, _) => self.max_age_ms = short_span()?,
+            (Parameter::Wait, _) => self.wait_ms = short_span()?,
+            (Parameter::Format, "json" | "raw") => self.wants_json = Some(text == "json"),
+            (Parameter::Format, _) => return Err(wrong("json or raw")),
             (Parameter::Ttl, "never") => self.ttl_ms = Some(0),
             (Parameter::Ttl, _) => self.ttl_ms = Some(span("a time from 1ms to 36500d, such as 1h30m, or never")?),
             (Parameter::Mode, "eventual") => self.mode = v1::ReadMode::Eventual,

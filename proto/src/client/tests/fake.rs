@@ -29,6 +29,7 @@ pub struct Fake {
     address: String,
     script: Arc<Mutex<VecDeque<Result<(), Status>>>>,
     seen: Arc<Mutex<Vec<Seen>>>,
+    watches: Arc<Mutex<Vec<v1::WatchRequest>>>,
 }
 
 impl Fake {
@@ -37,7 +38,8 @@ impl Fake {
     pub async fn start(script: Vec<Result<(), Status>>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let fake = Self { address, script: Arc::new(Mutex::new(script.into())), seen: Arc::default() };
+        let script = Arc::new(Mutex::new(script.into()));
+        let fake = Self { address, script, seen: Arc::default(), watches: Arc::default() };
         let service = kv_server::KvServer::new(fake.clone()).max_decoding_message_size(crate::FRAME_BYTES_MAX);
         tokio::spawn(Server::builder().serve_with_incoming(service, TcpIncoming::from(listener)));
         fake
@@ -50,6 +52,11 @@ impl Fake {
     /// The writes so far, in order.
     pub fn seen(&self) -> Vec<Seen> {
         self.seen.lock().unwrap().clone()
+    }
+
+    /// The watches so far, in order.
+    pub fn watches(&self) -> Vec<v1::WatchRequest> {
+        self.watches.lock().unwrap().clone()
     }
 
     fn saw(&self, request_id: Bytes, is_retry: bool, options: Option<v1::Options>) {
@@ -130,6 +137,14 @@ impl kv_server::Kv for Fake {
 
     async fn get_map(&self, _: Request<v1::GetRequest>) -> Result<Response<v1::MapReply>, Status> {
         self.scripted().map(|()| Response::new(v1::MapReply::default()))
+    }
+
+    /// Each bookmark is the last one with another `+`. The bookmark `+` is the only one after which nothing changes.
+    async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<v1::WatchReply>, Status> {
+        let watch = request.into_inner();
+        let (is_changed, bookmark) = (watch.since != "+", Bytes::from("+".repeat(watch.since.len() + 1)));
+        self.watches.lock().unwrap().push(watch);
+        self.scripted().map(|()| Response::new(v1::WatchReply { read: None, is_changed, bookmark }))
     }
 
     async fn get_ring(&self, _: Request<v1::RingRequest>) -> Result<Response<v1::RingReply>, Status> {

@@ -17,7 +17,7 @@ use driftkv_proto::client::{Client, PutOptions, Session};
 use driftkv_proto::v1::kv_server::{Kv, KvServer};
 use driftkv_proto::v1::{
     DeleteRequest, GetReply, GetRequest, MapReply, PutReply, PutRequest, SessionReply, SessionRequest, UpdateRequest,
-    session_reply, session_request,
+    WatchReply, WatchRequest, session_reply, session_request,
 };
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -86,6 +86,10 @@ impl Kv for Echo {
         _: Request<driftkv_proto::v1::RingRequest>,
     ) -> Result<Response<driftkv_proto::v1::RingReply>, Status> {
         Err(Status::unimplemented("this server has no ring"))
+    }
+
+    async fn watch(&self, _: Request<WatchRequest>) -> Result<Response<WatchReply>, Status> {
+        Err(Status::unimplemented("the echo answers puts"))
     }
 
     async fn list(

@@ -7,6 +7,7 @@
 //! `ONLY=clients` measures only the clients, each beside its bare stub.
 //! `ONLY=closed` measures only what TLS and a token cost, and `ONLY=maps` only counters and maps.
 //! `ONLY=http` measures only what a get over HTTP costs, and `ONLY=leader` only what a leader costs.
+//! `ONLY=watch` measures watches instead.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,6 +24,7 @@ use driftkv_bench::bench::report::{HEADER, Machine, Report, full_lines, idle_lin
 use driftkv_bench::bench::rest::{full, idle};
 use driftkv_bench::bench::runs::{Bench, Kind, Run};
 use driftkv_bench::bench::secured::costs;
+use driftkv_bench::bench::watch::watch_costs;
 use driftkv_harness::cluster::{Cluster, Shape};
 use driftkv_harness::drivers::rust;
 use driftkv_harness::reaping::reaped;
@@ -145,6 +147,10 @@ async fn main() -> Result<(), Failure> {
     }
     if env::var("ONLY").is_ok_and(|part| part == "maps") {
         println!("{}", map_costs(keys, Duration::from_secs(seconds)).await);
+        return Ok(());
+    }
+    if env::var("ONLY").is_ok_and(|part| part == "watch") {
+        println!("{}", watch_costs(keys, VALUE_BYTES, Duration::from_secs(seconds)).await);
         return Ok(());
     }
     let report = measure(seconds, keys, number("BENCH_FULL_KEYS", 1_000_000)?, move_mib).await?;

@@ -109,6 +109,11 @@ fn parameter(parameter: Parameter) -> Value {
         Parameter::Values => {
             ("Whether values and entries are listed too.", json!({"type": "boolean", "default": false}))
         }
+        Parameter::Format => (
+            "The form of the answer, whatever `Accept` says. Maps, listings and siblings are JSON in both forms.",
+            json!({"type": "string", "enum": ["json", "raw"]}),
+        ),
+        Parameter::Wait => ("How long a watch waits for a change, such as `30s`. More than `5m` is cut.", span),
         Parameter::Base64 => (
             "Which parts of the path are in base64url. This is for names such as `..`, which clients would remove.",
             json!({"type": "string", "enum": ["key", "bucket", "both"]}),
@@ -124,6 +129,9 @@ fn header(header: Header) -> Value {
         Header::IfMatch => ("ETags or *. The request succeeds only if the value matches. It needs a leader.", text),
         Header::IfNoneMatch => {
             ("* or, with a leader, ETags. If the value matches, a read gives 304 and a write 412.", text)
+        }
+        Header::Since => {
+            ("The last Driftkv-Bookmark, or a context. The read then waits until the key shows something else.", text)
         }
         Header::IdempotencyKey => (
             "A random word that all attempts of one write share, so that it is applied once.",
@@ -149,14 +157,17 @@ fn responses(route: &Operation, types: &mut SchemaGenerator) -> Value {
             one["content"][BYTES] = json!({"schema": {"type": "string", "format": "binary"}});
             let mut none = json("The key has no value. This is a problem unless `Accept` asks for JSON.", read.clone());
             none["content"][PROBLEM] = json!({"schema": types.subschema_for::<types::Problem>()});
-            let same = json!({"description": "The value matches If-None-Match."});
+            let same = json!({"description": "The value matches If-None-Match, or a watch has found no change."});
             json!({"200": one, "300": json("The key has siblings.", read), "304": same, "404": none})
         }
         Call::Put | Call::Delete => {
             json!({"200": json(asked, types.subschema_for::<types::Written>().into()), "204": stored})
         }
         Call::List => json!({"200": json("One page.", types.subschema_for::<types::Page>().into())}),
-        Call::GetMap => json!({"200": json("The map.", types.subschema_for::<types::MapRead>().into())}),
+        Call::GetMap => json!({
+            "200": json("The map.", types.subschema_for::<types::MapRead>().into()),
+            "304": {"description": "A watch has found no change."},
+        }),
         Call::Update => {
             json!({"200": json("The update is stored.", types.subschema_for::<types::MapWritten>().into())})
         }
@@ -170,6 +181,12 @@ fn responses(route: &Operation, types: &mut SchemaGenerator) -> Value {
                 "Driftkv-Context": header("For the next write. It is missing after a write beside unseen siblings."),
                 "ETag": header("For If-Match. Only values in a cluster with a leader have one."),
             });
+        }
+    }
+    if matches!(route.call, Call::Get | Call::GetMap) {
+        for response in responses.as_object_mut().unwrap().values_mut() {
+            let description = "The next Driftkv-Since. Only the answers of watches have it.";
+            response["headers"]["Driftkv-Bookmark"] = json!({"description": description, "schema": {"type": "string"}});
         }
     }
     let failures: &[u16] = match route.call {

@@ -1,15 +1,18 @@
 //! The driver of the Rust client. A program that uses drivers becomes this one when it gets [`ARGUMENT`].
 
+mod watches;
+
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use driftkv_client::v1::{ErrorCode, ReadMode};
-use driftkv_client::{Bucket, Bytes, Cluster, ConnectOptions, Error, MapUpdate, Ttl};
+use driftkv_client::{Bucket, Bytes, Cluster, ConnectOptions, Error, MapContent, MapUpdate, Ttl};
 use futures_util::TryStreamExt;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::closed_loop;
+use watches::Watches;
 
 /// The first argument of the driver.
 pub const ARGUMENT: &str = "--rust-driver";
@@ -42,26 +45,37 @@ struct Call {
     put: BTreeMap<String, String>,
     add: BTreeMap<String, i64>,
     remove: Vec<String>,
+    id: String,
+    kind: String,
+    wait_ms: u64,
+    latest: bool,
 }
 
 /// Answers the lines of the standard input until it ends. Needs a runtime with threads of its own.
 pub async fn serve() {
     let (mut connected, mut line): (Option<(Cluster, Vec<String>)>, _) = (None, String::new());
+    let mut watches = Watches::default();
     while std::io::stdin().read_line(&mut line).expect("a line") > 0 {
         let call: Call = serde_json::from_str(&line).expect("a call");
-        let result = match (call.op.as_str(), &connected) {
-            ("connect", _) => connect(&call).map(|cluster| {
+        let reply = match (call.op.as_str(), &connected) {
+            ("connect", _) => answer(connect(&call).map(|cluster| {
                 connected = Some((cluster, call.addresses));
                 Value::Null
-            }),
+            })),
             ("bench", Some((cluster, addresses))) => {
-                closed_loop::run(serde_json::from_str(&line).expect("a loop"), cluster, &addresses[0]).await
+                answer(closed_loop::run(serde_json::from_str(&line).expect("a loop"), cluster, &addresses[0]).await)
             }
+            ("ping", Some((cluster, _))) => answer(tokio::spawn(ping(cluster.clone(), call)).await.expect("no panic")),
+            ("watch", Some((cluster, _))) => watches.start(&handle(cluster, &call), &call),
+            ("watch_next", _) => watches.next(&call).await,
+            ("watch_cancel", _) => watches.cancel(&call).await,
             // Spawning proves that applications can move these futures between threads.
-            (_, Some((cluster, _))) => tokio::spawn(perform(handle(cluster, &call), call)).await.expect("no panic"),
+            (_, Some((cluster, _))) => {
+                answer(tokio::spawn(perform(handle(cluster, &call), call)).await.expect("no panic"))
+            }
             (op, None) => panic!("`{op}` came before `connect`"),
         };
-        println!("{}", answer(result));
+        println!("{reply}");
         line.clear();
     }
 }
@@ -72,6 +86,14 @@ fn connect(call: &Call) -> Result<Cluster, Error> {
     options = call.zone.iter().fold(options, ConnectOptions::with_zone);
     options = call.routing.into_iter().fold(options, ConnectOptions::with_routing);
     call.timeout_ms.map(Duration::from_millis).into_iter().fold(options, ConnectOptions::with_timeout).connect()
+}
+
+async fn ping(cluster: Cluster, call: Call) -> Result<Value, Error> {
+    let cluster = match call.timeout_ms {
+        Some(timeout_ms) => cluster.with_timeout(Duration::from_millis(timeout_ms)),
+        None => cluster,
+    };
+    Ok(cluster.ping().await?.into())
 }
 
 fn handle(cluster: &Cluster, call: &Call) -> Bucket {
@@ -107,9 +129,14 @@ async fn perform(bucket: Bucket, call: Call) -> Result<Value, Error> {
         "delete" => bucket.delete(key).await?.into(),
         "update" => update(&bucket, &call).await?,
         "keys" => bucket.keys(&call.prefix).map_ok(text).try_collect::<Vec<_>>().await?.into(),
+        "maps" => bucket.maps(&call.prefix).map_ok(text).try_collect::<Vec<_>>().await?.into(),
+        "bucket_clear" => bucket.clear(&call.prefix).await?.into(),
         "items" => object(bucket.items(&call.prefix).try_collect::<Vec<_>>().await?, text),
         "get_many" => bucket.get_many(call.keys).await.into_iter().map(|got| answer(got.map(maybe_text))).collect(),
         "put_many" => bucket.put_many(call.pairs).await.into_iter().map(|put| answer(put.map(Value::from))).collect(),
+        "delete_many" => {
+            bucket.delete_many(call.keys).await.into_iter().map(|it| answer(it.map(Value::from))).collect()
+        }
         "map_add" => bucket.map(key).add(&call.name, call.amount).await?.into(),
         "map_put" => bucket.map(key).put(&call.name, value).await?.into(),
         "map_remove" => bucket.map(key).remove(call.names).await?.into(),
@@ -120,10 +147,17 @@ async fn perform(bucket: Bucket, call: Call) -> Result<Value, Error> {
             let update = call.remove.into_iter().fold(update, MapUpdate::remove);
             object(bucket.map(key).change(update).await?.counts, i64::from)
         }
-        "map_get" => {
-            let content = bucket.map(key).get().await?;
-            json!({"fields": object(content.fields, text), "counts": object(content.counts, i64::from)})
+        "map_get" => map_state(bucket.map(key).get().await?),
+        "map_expiries" => {
+            let (_, expiries) = bucket.map(key).get_with_expiries().await?;
+            json!({"fields": object(expiries.fields, time_ms), "counts": object(expiries.counts, time_ms)})
         }
+        "counter_add_expiry" => {
+            let (count, expiry) = bucket.counter(key).add_with_expiry(call.amount).await?;
+            json!({"count": count, "expires_at_ms": time_ms(expiry)})
+        }
+        "counter_clear" => bucket.counter(key).clear().await?.into(),
+        "set_clear" => bucket.set(key).clear().await?.into(),
         "counter_add" => bucket.counter(key).add(call.amount).await?.into(),
         "counter_get" => bucket.counter(key).get().await?.into(),
         "set_add" => bucket.set(key).add(call.names).await?.into(),
@@ -166,6 +200,15 @@ fn answer(result: Result<Value, Error>) -> Value {
         fields["values"] = values.into_iter().map(text).collect();
     }
     json!({"error": fields})
+}
+
+fn map_state(content: MapContent) -> Value {
+    json!({"fields": object(content.fields, text), "counts": object(content.counts, i64::from)})
+}
+
+/// An expiry as on the wire, where 0 is never.
+fn time_ms(expiry: Option<SystemTime>) -> u64 {
+    expiry.map_or(0, |time| time.duration_since(SystemTime::UNIX_EPOCH).expect("a time after 1970").as_millis() as u64)
 }
 
 fn text(bytes: Bytes) -> String {

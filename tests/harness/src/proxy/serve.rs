@@ -11,6 +11,7 @@ use driftkv_proto::v1::session_reply::Reply;
 use driftkv_proto::v1::session_request::Request as Asked;
 use driftkv_proto::v1::{
     DeleteRequest, GetReply, GetRequest, MapReply, PutReply, PutRequest, SessionReply, SessionRequest, UpdateRequest,
+    WatchReply, WatchRequest,
 };
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -105,6 +106,10 @@ impl Kv for Front {
         _: Request<driftkv_proto::v1::RingRequest>,
     ) -> Result<Response<driftkv_proto::v1::RingReply>, Status> {
         Err(Status::unimplemented("this server has no ring"))
+    }
+
+    async fn watch(&self, _: Request<WatchRequest>) -> Result<Response<WatchReply>, Status> {
+        Err(Status::unimplemented("nobody watches keys here"))
     }
 
     async fn list(

@@ -148,6 +148,13 @@ const MAPS: [(Bug, Invariant); 13] = [
     (Bug::CombinedDotPerReader, Invariant::CountedOnce),
 ];
 
+/// The same for the bugs that need watchers, in clusters that reap.
+const WATCHING: [(Bug, Invariant); 3] = [
+    (Bug::NoDigest, Invariant::WatchesReportChanges),
+    (Bug::BehindAnswersAtOnce, Invariant::WatchesReportChanges),
+    (Bug::BehindNeverAnswers, Invariant::WatchersLearn),
+];
+
 /// The same for the bugs that need damage, each with the kind of cluster that shows it.
 const DAMAGE: [(Bug, Invariant, Mode); 10] = [
     (Bug::DamageIsAbsent, Invariant::PromisesAreKept, Mode::Leaderless),
@@ -163,7 +170,9 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 46] = [
+const SCRIPTED: [(Bug, Invariant, &str); 48] = [
+    (Bug::InterestAtAskedOnly, Invariant::WatchersLearn, "a_watched_change_reaches_only_one_owner"),
+    (Bug::WatchTakesEarlierRead, Invariant::ChangesStay, "a_watch_arrives_during_a_slow_read"),
     (
         Bug::NewValuesReplacedUnread,
         Invariant::RetriesAreRecognised,
@@ -255,7 +264,15 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
 fn all() -> impl Iterator<Item = (Bug, Invariant)> {
     let scripted = SCRIPTED.map(|(bug, invariant, _)| (bug, invariant));
     let damage = DAMAGE.map(|(bug, invariant, _)| (bug, invariant));
-    REAPING.into_iter().chain(MOVING).chain(COPYING).chain(PLANTED).chain(MAPS).chain(damage).chain(scripted)
+    REAPING
+        .into_iter()
+        .chain(MOVING)
+        .chain(COPYING)
+        .chain(PLANTED)
+        .chain(MAPS)
+        .chain(WATCHING)
+        .chain(damage)
+        .chain(scripted)
 }
 
 /// All bugs, or those whose names or invariants contain the word in `ONLY`.
@@ -283,9 +300,10 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
         return stage(bug, invariant, scene);
     }
     plant(Some(bug));
+    let has_watches = WATCHING.contains(&(bug, invariant));
     let mode = match invariant {
         _ if MAPS.contains(&(bug, invariant)) => Mode::Maps,
-        _ if REAPING.contains(&(bug, invariant)) => Mode::Reaping,
+        _ if REAPING.contains(&(bug, invariant)) || has_watches => Mode::Reaping,
         _ if COPYING.contains(&(bug, invariant)) => Mode::Copies,
         _ if MOVING.contains(&(bug, invariant)) => Mode::Members,
         Invariant::Linearizable | Invariant::AgesAreTrue => Mode::Leader,
@@ -294,7 +312,7 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
     };
     let damaged = DAMAGE.iter().find(|known| (known.0, known.1) == (bug, invariant)).map(|known| known.2);
     let mode = damaged.unwrap_or(mode);
-    let options = Options { is_traced: false, only: Some(invariant), mode, has_damage: damaged.is_some() };
+    let options = Options { is_traced: false, only: Some(invariant), mode, has_damage: damaged.is_some(), has_watches };
     // One in eight of the clusters that reap has a leader.
     let needs_leader = mode == Mode::Reaping && invariant == Invariant::Linearizable;
     let known = KNOWN_SEEDS.iter().filter(|known| (known.0, known.1) == (bug, invariant)).map(|known| known.2);
@@ -303,7 +321,7 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
         .find_map(|seed| run(seed, options).breaches.first().map(|breach| (seed, breach.what.clone())));
     plant(None);
     let (seed, what) = found.ok_or_else(|| format!("NOT caught in {SEEDS} seeds"))?;
-    check_with(seed, mode, options.has_damage)
+    check_with(seed, Options { only: None, ..options })
         .map(|_| (format!("seed {seed}"), what))
         .map_err(|why| format!("seed {seed} fails without the bug: {why}"))
 }

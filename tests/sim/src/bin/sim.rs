@@ -2,7 +2,7 @@
 //! one seed with its trace. `MODE=leader` runs clusters with a leader, `MODE=members` those whose
 //! members change, `MODE=reaping` those that reap within a run, `MODE=copies` those whose disks are copied, and
 //! `MODE=maps` those with maps. `make sim SCENE=NAME TRACE=1` plays one of the scripts.
-//! `DAMAGE=1` adds damaged records, hints and dedup records to any mode.
+//! `DAMAGE=1` adds damaged records, hints and dedup records to any mode, and `WATCHES=1` clients that watch.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,14 +26,14 @@ fn number(name: &str) -> Option<u64> {
 
 /// Takes seeds from `next` and runs them, up to but not including `until`. Returns how many failed,
 /// and the numbers of the others.
-fn hunt(next: &AtomicU64, until: u64, mode: Mode) -> (u64, Counts) {
+fn hunt(next: &AtomicU64, until: u64, options: Options) -> (u64, Counts) {
     let (mut failed, mut counts) = (0, Counts::default());
     loop {
         let seed = next.fetch_add(1, Ordering::Relaxed);
         if seed >= until {
             return (failed, counts);
         }
-        match check_with(seed, mode, has_damage()) {
+        match check_with(seed, options) {
             Ok(of_one) => counts.add(of_one),
             Err(why) => {
                 failed += 1;
@@ -52,19 +52,17 @@ fn mode() -> Mode {
     })
 }
 
-fn has_damage() -> bool {
-    number("DAMAGE").unwrap_or(0) > 0
+fn is_set(name: &str) -> bool {
+    number(name).unwrap_or(0) > 0
 }
 
 fn show(counts: Counts) -> String {
-    let [damaged, healed, merged, given_up, hints, groups] = counts.damage;
-    if !has_damage() {
-        return show_requests(counts);
-    }
-    format!(
-        "{}\n{damaged} records damaged, {healed} healed from one copy, {merged} merged, {given_up} given up; {hints} hints and {groups} groups of deduplication records lost",
-        show_requests(counts)
-    )
+    let ([damaged, healed, merged, given_up, hints, groups], [changed, unchanged]) = (counts.damage, counts.watches);
+    let damage = is_set("DAMAGE").then(|| format!(
+        "{damaged} records damaged, {healed} healed from one copy, {merged} merged, {given_up} given up; {hints} hints and {groups} groups of deduplication records lost"
+    ));
+    let watches = is_set("WATCHES").then(|| format!("{changed} watches reported a change, and {unchanged} none"));
+    [Some(show_requests(counts)), damage, watches].into_iter().flatten().collect::<Vec<_>>().join("\n")
 }
 
 fn show_requests(counts: Counts) -> String {
@@ -79,6 +77,7 @@ fn show_requests(counts: Counts) -> String {
         restored,
         values,
         damage: _,
+        watches: _,
     } = counts;
     if values != ValueCounts::default() {
         return format!(
@@ -98,8 +97,8 @@ fn report(name: &str, outcome: &Outcome) -> ExitCode {
 }
 
 fn main() -> ExitCode {
-    let options =
-        Options { is_traced: number("TRACE").unwrap_or(0) > 0, only: None, mode: mode(), has_damage: has_damage() };
+    let [is_traced, has_damage, has_watches] = ["TRACE", "DAMAGE", "WATCHES"].map(is_set);
+    let options = Options { is_traced, only: None, mode: mode(), has_damage, has_watches };
     if let Some(seed) = number("SEED") {
         return report(&format!("seed {seed}"), &run(seed, options));
     }
@@ -115,7 +114,7 @@ fn main() -> ExitCode {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let (mut failed, mut counts) = (0, Counts::default());
     std::thread::scope(|scope| {
-        let hunters: Vec<_> = (0..threads).map(|_| scope.spawn(|| hunt(&next, first + seeds, mode()))).collect();
+        let hunters: Vec<_> = (0..threads).map(|_| scope.spawn(|| hunt(&next, first + seeds, options))).collect();
         for hunter in hunters {
             let (of_one, what) = hunter.join().unwrap_or((1, Counts::default()));
             failed += of_one;

@@ -27,6 +27,8 @@ pub struct Quorums {
     stepping: Option<(usize, Vec<(u64, Key)>)>,
     /// The fetches that may belong to a get. They were sent in the step that received it.
     fetches: BTreeMap<u64, BTreeSet<Op>>,
+    /// The node and the key of each watch that has no answer. Any later fetch for watches may belong to it.
+    watches: BTreeMap<u64, (usize, Key)>,
     keys: BTreeMap<Op, Key>,
     answered: BTreeMap<Op, BTreeSet<usize>>,
 }
@@ -38,6 +40,7 @@ impl Quorums {
         for input in inputs {
             match input {
                 Input::Client { token, request: Request::Get(get), .. } => gets.push((*token, get.key.clone())),
+                Input::Watch { token, watch, .. } => _ = self.watches.insert(*token, (node, watch.get.key.clone())),
                 Input::Peer { from, envelope, .. } => {
                     let Message::FetchReply(reply) = &envelope.message else { continue };
                     self.answered.entry((node, reply.op)).or_default().insert(index(*from));
@@ -62,6 +65,11 @@ impl Quorums {
         let Message::Fetch(fetch) = message else { return };
         let op = (from, fetch.op);
         self.keys.insert(op, fetch.key.clone());
+        for (token, _) in
+            self.watches.iter().filter(|(_, (node, key))| fetch.is_watched && (*node, key) == (from, &fetch.key))
+        {
+            self.fetches.entry(*token).or_default().insert(op);
+        }
         if let Some((node, gets)) = &self.stepping
             && *node == from
         {
@@ -92,13 +100,14 @@ impl Quorums {
 
     /// Checks the counts in the answer to a client. Returns what is wrong, if anything.
     pub fn replies(
-        &self,
+        &mut self,
         node: usize,
         token: u64,
         outcome: &Result<Reply, Failure>,
         facts: &Facts,
         forwards: &Forwards,
     ) -> Option<String> {
+        self.watches.remove(&token);
         let reply = outcome.as_ref().ok()?;
         let achieved = reply.achieved();
         if achieved.nodes.len() < (achieved.primaries + achieved.fallbacks) as usize {

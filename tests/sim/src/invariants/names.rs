@@ -81,4 +81,8 @@ pub enum Invariant {
     ExpiriesAreKept,
     /// A damaged record is replaced by one that lacks nothing which another owner had (`damage_heals.rs`).
     DamageHeals,
+    /// A watch reports no state twice in a row, and no lagging read ends it early (`watches.rs`).
+    WatchesReportChanges,
+    /// Every watcher ends with the final state (`watches.rs`, `world/watchers.rs`).
+    WatchersLearn,
 }

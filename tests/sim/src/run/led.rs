@@ -16,6 +16,7 @@ use super::key;
 use super::shape::Shape;
 use crate::invariants::Invariant;
 use crate::world::World;
+use crate::world::watchers::WatchRead;
 
 const BEGIN_MS: u64 = 150;
 /// The judge keeps the operations that took effect in the bits of a word.
@@ -222,6 +223,19 @@ impl Led {
                 let lines: Vec<String> = history.iter().map(|operation| format!("\n  {operation:?}")).collect();
                 let what = format!("{:?} is not linearizable:{}", key.key(), lines.concat());
                 world.judge.breach(Invariant::Linearizable, what);
+            }
+            let reads: Vec<WatchRead> = world.watchers.reads.extract_if(.., |read| read.key == *key).collect();
+            // The word of the judge has room for three more operations.
+            for reads in reads.chunks(3) {
+                let as_operation = |read: &WatchRead| Operation {
+                    start: read.during.0,
+                    end: Some(read.during.1),
+                    did: OpKind::Read(read.value),
+                };
+                let all: Vec<Operation> = history.iter().copied().chain(reads.iter().map(as_operation)).collect();
+                if !has_order(&all, 0, None, &mut HashSet::new()) {
+                    world.judge.breach(Invariant::Linearizable, format!("no get could have shown {reads:?}"));
+                }
             }
             for aged in self.aged.get(key).into_iter().flatten() {
                 if let Some(missed) = missed(history, *aged) {

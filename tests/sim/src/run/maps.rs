@@ -42,6 +42,9 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     let shape = Shape::with_maps(seed);
     let mut world = begin(seed, shape, options);
     let (mut clients, mut faults) = (Clients::new(shape, keys(shape), &mut world), Faults::new(shape));
+    if options.has_watches {
+        world.start_watchers(&keys(shape));
+    }
     let (mut churn, mut operators) = (Churn::new(shape), Operators::new(shape));
     let mut damage = Damage::new(seed, shape, options.has_damage);
     let mut stale_copies = StaleCopies::new(shape);
@@ -72,6 +75,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
             churn.repair(world);
         });
     }
+    world.judge_watchers();
     let led = clients.history.judge(&mut world);
     let mut outcome = end(world);
     outcome.counts.values.led = led;
@@ -132,6 +136,7 @@ fn end(world: World) -> Outcome {
         values: world.judge.values.as_ref().map(|values| values.counts).unwrap_or_default(),
         restored: world.judge.was_restored().into(),
         damage: world.judge.damage.counts,
+        watches: world.watchers.counts,
         ..Counts::default()
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }

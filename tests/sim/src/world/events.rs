@@ -61,6 +61,7 @@ impl World {
         self.now = self.now.max(at);
         match due {
             Due::Tick { node } => self.tick(node),
+            Due::Watchers => self.tick_watchers(),
             Due::Step { node } => self.step(node),
             Due::Synced { node, boot, commit } if self.machines[node].boot == boot && self.is_up(node) => {
                 let durable = self.machines[node].disk.sync_to(commit);
@@ -137,6 +138,7 @@ impl World {
                     self.judge.replies(node, token, &outcome);
                     self.replies.push((token, outcome));
                 }
+                Effect::Watched { token, outcome } => self.on_watched(node, token, outcome),
                 Effect::Halt(_) if self.judge.facts.rolled_back.is_some_and(|(lost, _)| lost == node) => {
                     self.machines[node].is_spent = true
                 }

@@ -1,17 +1,22 @@
 //! Compares the answers of a driver, and what the taps saw of its calls, with what is expected.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use driftkv_admin::ring::{map_position, place_at, position};
 use driftkv_client::REQUEST_ID_BYTES;
 use driftkv_client::v1::Layout;
-use driftkv_harness::cluster::eventually;
+use driftkv_harness::cluster::{eventually, within};
 use driftkv_harness::drivers::Driver;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::stage::{BUCKET, Stage};
-use crate::tap::{Outcome, Seen};
+use crate::tap::{Outcome, Seen, Spoil, WatchCall};
+
+/// How long a client lets one call of `Watch` wait.
+const WAIT_MS: u32 = 30_000;
 
 /// What the taps must have seen of a call. Attempts that a node failed by itself do not count.
 #[derive(Debug, Default, Deserialize)]
@@ -29,7 +34,8 @@ impl Sent {
     pub fn check(&self, call: &Value, seen: &[Seen]) {
         let traceparent = call["traceparent"].as_str().unwrap_or_default();
         assert!(seen.iter().all(|seen| seen.traceparent == traceparent), "{call} has another trace in {seen:#?}");
-        assert!(traceparent.is_empty() || !seen.is_empty(), "no tap saw {call}");
+        // A watch makes its calls later, so the step `watching` checks their trace.
+        assert!(traceparent.is_empty() || !seen.is_empty() || call["op"] == "watch", "no tap saw {call}");
         let writes = Vec::from_iter(seen.iter().filter(|seen| seen.is_write));
         assert!(are_retries_safe(&writes), "{call} loses its request id or `is_retry` in {writes:#?}");
         let counted = || writes.iter().filter(|write| !write.has_node_failed);
@@ -48,7 +54,7 @@ impl Sent {
 /// Whether each write that follows a failed one of its key has the same id, and `is_retry` after an unknown outcome.
 fn are_retries_safe(writes: &[&Seen]) -> bool {
     writes.iter().enumerate().all(|(place, write)| {
-        let mut earlier = writes[..place].iter().filter(|other| other.key == write.key);
+        let mut earlier = writes[..place].iter().filter(|other| other.key == write.key && other.is_map == write.is_map);
         let last = earlier.clone().next_back().filter(|last| last.outcome != Outcome::Final);
         let is_in_doubt = earlier.any(|it| it.request_id == write.request_id && it.outcome == Outcome::Unknown);
         write.request_id.len() == REQUEST_ID_BYTES
@@ -59,13 +65,25 @@ fn are_retries_safe(writes: &[&Seen]) -> bool {
 
 /// The answer to `call`, with its lists of keys, members and siblings in order.
 pub fn sorted(call: &Value, mut answer: Value) -> Value {
-    let is_list = matches!(call["op"].as_str(), Some("keys" | "set_get"));
-    for place in ["/ok/values", "/error/values", "/ok/0/error/values"].into_iter().chain(is_list.then_some("/ok")) {
+    let is_list = matches!(call["op"].as_str(), Some("keys" | "maps" | "set_get"));
+    let places = ["/ok/values", "/ok/state", "/error/values", "/ok/0/error/values"];
+    for place in places.into_iter().chain(is_list.then_some("/ok")) {
         if let Some(Value::Array(list)) = answer.pointer_mut(place) {
             list.sort_by(|a, b| a.as_str().cmp(&b.as_str()));
         }
     }
     answer
+}
+
+/// The same answer, in which each time of expiry is a text such as `in 2 h`. No count of a scenario is as large.
+pub fn with_hours(answer: Value) -> Value {
+    let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs_f64() * 1e3;
+    let time_ms = answer.as_f64().filter(|number| *number > now_ms);
+    match (answer, time_ms) {
+        (Value::Object(fields), _) => fields.into_iter().map(|(name, value)| (name, with_hours(value))).collect(),
+        (_, Some(time_ms)) => format!("in {:.0} h", (time_ms - now_ms) / 3.6e6).into(),
+        (other, None) => other,
+    }
 }
 
 /// Whether two answers are equal. An expected error need not have all fields, nor all of its message.
@@ -88,6 +106,32 @@ pub fn agrees(answer: &Value, expected: &Value) -> bool {
 pub async fn node_of(stage: &Stage, driver: &mut Driver, key: &str) -> usize {
     driver.ok(&json!({"op": "get", "bucket": BUCKET, "key": key, "mode": "monotonic"})).await;
     stage.taps.take_calls().last().expect("a tap saw the get").tap
+}
+
+/// Lets a put of `key` run out of a very short time, and checks that the next call goes to the same node.
+pub async fn haste(stage: &Stage, driver: &mut Driver, key: &str) {
+    let node = node_of(stage, driver, key).await;
+    stage.taps.script().then = Some(Spoil::Hold);
+    let answer =
+        driver.call(&json!({"op": "put", "bucket": BUCKET, "key": key, "value": "v", "timeout_ms": 100})).await;
+    assert_eq!(answer["error"]["code"], "NO_ANSWER", "{answer}");
+    stage.taps.script().then = None;
+    assert_eq!(node_of(stage, driver, key).await, node, "the client avoids a node that had no fair time");
+}
+
+/// Waits until exactly `count` calls of `Watch` wait at the taps, and returns them.
+pub async fn watching(stage: &Stage, count: usize) -> Vec<Arc<WatchCall>> {
+    // The limit is far below the wait, or a call that was never cancelled would pass for one that was.
+    let limit = Duration::from_millis(u64::from(WAIT_MS) / 3);
+    let look = async || Some(stage.taps.waiting_watches()).filter(|calls| calls.len() == count);
+    let calls = within(limit, &format!("{count} watches wait"), look).await;
+    assert!(calls.iter().all(|call| [0, WAIT_MS].contains(&call.request.wait_ms)), "another wait is in {calls:#?}");
+    calls
+}
+
+/// The node at which the client's only watch waits.
+pub async fn node_of_watch(stage: &Stage) -> usize {
+    watching(stage, 1).await[0].tap
 }
 
 /// Makes each kind of call on some keys, and returns what the taps saw.

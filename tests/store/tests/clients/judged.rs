@@ -6,7 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::Instant;
 
-use driftkv_harness::cluster::{SOON, eventually, within};
+use driftkv_harness::cluster::{SOON, within};
 use driftkv_harness::drivers::{Driver, Program};
 use driftkv_judge::Verdict;
 use driftkv_judge::history::{Entries, FinalRead, INCREMENTS_MAX, Record};
@@ -92,11 +92,11 @@ impl Run {
 
     async fn disturb(&self, stage: &mut Stage) {
         self.phase(stage).await;
-        let node = busiest(stage).await;
+        let node = stage.busiest().await;
         stage.cluster.nodes[node].kill();
         self.phase(stage).await;
         stage.restart().await;
-        stage.cut(busiest(stage).await).await;
+        stage.cut(stage.busiest().await).await;
         self.phase(stage).await;
         stage.heal().await;
         self.phase(stage).await;
@@ -112,13 +112,6 @@ impl Run {
             within(2 * SOON, "calls succeed", async || (succeeded() >= goal).then_some(())).await;
         }
     }
-}
-
-/// The leader, or else the first node.
-async fn busiest(stage: &Stage) -> usize {
-    let layout = eventually("the first node answers", async || stage.cluster.layout().await).await;
-    let leader = layout.members.iter().find(|member| member.incarnation == layout.leader);
-    stage.cluster.nodes.iter().position(|node| leader.is_some_and(|leader| leader.name == node.name)).unwrap_or(0)
 }
 
 impl Event {

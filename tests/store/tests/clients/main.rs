@@ -1,14 +1,18 @@
 //! Proves that the clients have one behaviour. Each driver (clients/README.md) runs the scenarios of
-//! clients/scenarios.yaml against real nodes, records histories for the judges, and routes by the ring.
+//! clients/scenarios.yaml against real nodes, records histories for the judges, watches keys through faults, and
+//! routes by the ring.
 //! Run it with `make test T=clients`, and for the other languages with `make test-clients`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod checks;
 mod judged;
+mod loads;
+mod relay;
 mod routing;
 mod scenario;
 mod stage;
 mod tap;
+mod watchers;
 
 use std::process::ExitCode;
 
@@ -36,6 +40,9 @@ fn trials_of(program: &Program) -> Vec<Trial> {
         let of = program.clone();
         let test = async move || judged::histories_pass_the_judges(&of, mode).await;
         trials.push(trial(format!("{name}::{mode}::histories_pass_the_judges"), test));
+        let of = program.clone();
+        let test = async move || watchers::end_with_the_final_state(&of, mode).await;
+        trials.push(trial(format!("{name}::{mode}::watchers_end_with_the_final_state"), test));
     }
     let of = program.clone();
     let test = async move || routing::no_request_fails_while_members_change(&of).await;

@@ -4,12 +4,13 @@ use std::path::PathBuf;
 
 use driftkv_client::v1::{ApplyFaultsRequest, ClearFaultsRequest};
 use driftkv_harness::cluster::keyring::{self, Keyring};
-use driftkv_harness::cluster::{Cluster, Shape};
+use driftkv_harness::cluster::{Cluster, Shape, eventually};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec, UserSpec};
 use driftkv_proto::security::folder::{CA, Files, HOST, PORT, TOKEN};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::relay::{Front, Relay};
 use crate::scenario::Mode;
 use crate::tap::{Role, Taps};
 
@@ -27,6 +28,8 @@ pub struct Setting {
     pub closed: bool,
     pub without_ring: bool,
     pub own_addresses: Role,
+    /// What clients dial, if a relay stands before each tap.
+    pub relay: Option<Front>,
     /// Whether clients reach the nodes without taps, as they always do in a secured cluster.
     #[serde(skip)]
     pub is_direct: bool,
@@ -36,6 +39,7 @@ pub struct Stage {
     pub cluster: Cluster,
     /// Tap i stands before node i. If the nodes' own addresses lead elsewhere, those taps follow.
     pub taps: Taps,
+    relay: Option<Relay>,
     has_decoys: bool,
     /// The addresses that clients are given, by node.
     addresses: Vec<String>,
@@ -50,10 +54,14 @@ impl Stage {
         let (mut request, mut taps) = (cluster.bootstrap_request().await, Taps::default());
         let mut addresses = Vec::from_iter(cluster.nodes.iter().map(|node| node.client.to_string()));
         let has_decoys = setting.own_addresses != Role::Honest;
+        let relay = setting.relay.map(Relay::new);
         if !setting.closed && !setting.is_direct {
             let role = if setting.without_ring { Role::WithoutRing } else { Role::Honest };
             for (address, member) in addresses.iter_mut().zip(&mut request.members) {
                 *address = taps.add(address, role).await;
+                if let Some(relay) = &relay {
+                    *address = relay.add(address).await;
+                }
                 member.client_address.clone_from(address);
             }
             for (node, member) in cluster.nodes.iter().zip(&mut request.members).filter(|_| has_decoys) {
@@ -66,7 +74,7 @@ impl Stage {
         }
         cluster.all_serve().await;
         cluster.all_reach_each_other().await;
-        let stage = Stage { cluster, taps, has_decoys, addresses, keyring };
+        let stage = Stage { cluster, taps, relay, has_decoys, addresses, keyring };
         stage.hand_out_credentials();
         stage
     }
@@ -85,6 +93,25 @@ impl Stage {
     /// The tap at the own address of a node.
     pub fn own_tap(&self, node: usize) -> usize {
         if self.has_decoys { self.addresses.len() + node } else { node }
+    }
+
+    pub fn relay(&self) -> &Relay {
+        self.relay.as_ref().expect("a cluster with a relay")
+    }
+
+    /// The leader, or else the first node.
+    pub async fn busiest(&self) -> usize {
+        let layout = eventually("the first node answers", async || self.cluster.layout().await).await;
+        let leader = layout.members.iter().find(|member| member.incarnation == layout.leader);
+        self.cluster.nodes.iter().position(|node| leader.is_some_and(|leader| leader.name == node.name)).unwrap_or(0)
+    }
+
+    /// Stops a node with SIGTERM. Another thread waits for its end, because this one must keep the taps going.
+    pub async fn stop(&mut self, index: usize) {
+        let mut node = self.cluster.nodes.remove(index);
+        let (status, node) = tokio::task::spawn_blocking(move || (node.stop(), node)).await.unwrap();
+        assert!(status.success(), "{} ended with {status}", node.name);
+        self.cluster.nodes.insert(index, node);
     }
 
     pub async fn restart(&mut self) {
@@ -115,7 +142,8 @@ impl Stage {
     pub async fn rotate(&mut self) {
         let keyring = self.keyring.as_mut().expect("a secured cluster");
         let (old_ca, old_token) = (keyring.current.ca_pem(), keyring.token(USER));
-        (keyring.spec.ca_generation, keyring.spec.users[0].tokens) = (2, vec![2]);
+        keyring.spec.ca_generation = 2;
+        keyring.spec.users[0].tokens[0] += 1;
         keyring.settle(&self.cluster).await;
         assert!(!keyring.current.ca_pem().contains(&old_ca) && keyring.token(USER) != old_token);
         self.hand_out_credentials();
@@ -123,12 +151,20 @@ impl Stage {
         self.restart().await;
     }
 
+    /// Replaces the user's token at the running nodes. The client keeps the old one until
+    /// [`Stage::hand_out_credentials`].
+    pub async fn revoke(&mut self) {
+        let keyring = self.keyring.as_mut().expect("a secured cluster");
+        keyring.spec.users[0].tokens[0] += 1;
+        keyring.settle(&self.cluster).await;
+    }
+
     fn credentials(&self) -> Option<PathBuf> {
         self.keyring.as_ref().map(|keyring| keyring.folder("application"))
     }
 
     /// Writes the user's files with the address of this cluster.
-    fn hand_out_credentials(&self) {
+    pub fn hand_out_credentials(&self) {
         let (Some(keyring), Some(folder)) = (&self.keyring, self.credentials()) else { return };
         let address = self.cluster.nodes[0].client;
         let (host, port) = (address.ip().to_string(), address.port().to_string());

@@ -2,24 +2,31 @@
 //!
 //! Invariant: a request is recorded before anything is done with it, and its outcome is unknown until it is answered.
 
+mod health;
 mod serve;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::future::pending;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::time::Duration;
 
 use driftkv_client::v1::kv_client::KvClient;
 use driftkv_client::v1::session_reply::Reply;
 use driftkv_client::v1::session_request::Request;
-use driftkv_client::v1::{self, ErrorCode, Intent, Options, PutRequest, ReadMode};
+use driftkv_client::v1::{self, ErrorCode, Intent, Options, PutRequest, ReadMode, WatchRequest};
 use driftkv_client::{Bytes, KvError};
 use driftkv_proto::REPLY_BYTES_MAX;
 use driftkv_proto::error::from_status;
 use serde::Deserialize;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
+use tonic_health::pb::health_client::HealthClient;
 
 use crate::stage::BUCKET;
+
+/// How long a slow node takes.
+const DELAY: Duration = Duration::from_millis(3_300);
 
 /// What a tap pretends to be.
 #[derive(Clone, Copy, Default, PartialEq, Deserialize)]
@@ -29,7 +36,7 @@ pub enum Role {
     #[default]
     #[serde(rename = "taps")]
     Honest,
-    /// A node of a release without `GetRing`.
+    /// A node of a release without `GetRing` and `Watch`.
     WithoutRing,
     /// Something that takes calls and never answers.
     Silent,
@@ -39,7 +46,7 @@ pub enum Role {
     Swapped,
 }
 
-/// What happens to a write.
+/// What happens to a write, or to a call of `Watch`.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(try_from = "String")]
 pub enum Spoil {
@@ -47,17 +54,32 @@ pub enum Spoil {
     Lose,
     /// `hold`: it never reaches the node, and never gets an answer.
     Hold,
+    /// `delay`: it reaches the node only after [`DELAY`].
+    Delay,
     /// The name of an error code: it is refused with that.
     Refuse(ErrorCode),
 }
 
-/// What the taps do to the writes that come.
+/// What the taps do to the calls that come.
 #[derive(Default)]
 pub struct Script {
     pub next: VecDeque<Spoil>,
     pub then: Option<Spoil>,
     /// A key and a value that are put before the next write.
     pub meanwhile: Option<(String, String)>,
+    pub next_watches: VecDeque<Spoil>,
+    /// Whether the nodes seem alive, but say that they do not serve.
+    pub is_unready: bool,
+}
+
+/// A call of `Watch` that is under way. It is no [`Seen`], because it runs beside the call of a step.
+#[derive(Debug)]
+pub struct WatchCall {
+    pub tap: usize,
+    /// The client's end of the connection.
+    pub connection: Option<SocketAddr>,
+    pub traceparent: String,
+    pub request: WatchRequest,
 }
 
 /// One request.
@@ -100,6 +122,9 @@ struct Shared {
     script: Mutex<Script>,
     calls: Mutex<Vec<Arc<Mutex<Seen>>>>,
     asked_for_ring: Mutex<BTreeSet<usize>>,
+    /// Each call owns its entry, so that dies however the call ends.
+    watches: Mutex<Vec<Weak<WatchCall>>>,
+    last_connection: Mutex<Option<SocketAddr>>,
 }
 
 #[derive(Clone)]
@@ -107,6 +132,7 @@ struct Tap {
     index: usize,
     role: Role,
     node: KvClient<Channel>,
+    health: HealthClient<Channel>,
     shared: Arc<Shared>,
 }
 
@@ -116,6 +142,7 @@ impl TryFrom<String> for Spoil {
     fn try_from(word: String) -> Result<Spoil, String> {
         match word.as_str() {
             "lose" => Ok(Spoil::Lose),
+            "delay" => Ok(Spoil::Delay),
             "hold" => Ok(Spoil::Hold),
             code => ErrorCode::from_str_name(&format!("ERROR_CODE_{code}")).map(Spoil::Refuse).ok_or(word),
         }
@@ -126,9 +153,10 @@ impl Taps {
     /// Starts a tap before the node at `address`, and returns its own address.
     pub async fn add(&mut self, address: &str, role: Role) -> String {
         let channel = Endpoint::new(format!("http://{address}")).unwrap().connect_lazy();
+        let health = HealthClient::new(channel.clone());
         let node = KvClient::new(channel).max_decoding_message_size(REPLY_BYTES_MAX);
         self.count += 1;
-        serve::start(Tap { index: self.count - 1, role, node, shared: Arc::clone(&self.shared) }).await
+        serve::start(Tap { index: self.count - 1, role, node, health, shared: Arc::clone(&self.shared) }).await
     }
 
     pub fn script(&self) -> MutexGuard<'_, Script> {
@@ -138,6 +166,17 @@ impl Taps {
     /// The requests since the last call of this, in the order of their arrival.
     pub fn take_calls(&self) -> Vec<Seen> {
         self.shared.calls.lock().unwrap().drain(..).map(|seen| seen.lock().unwrap().clone()).collect()
+    }
+
+    /// The calls of `Watch` that wait for a change. Those without a bookmark are answered at once.
+    pub fn waiting_watches(&self) -> Vec<Arc<WatchCall>> {
+        let watches = self.shared.watches.lock().unwrap();
+        watches.iter().filter_map(Weak::upgrade).filter(|call| !call.request.since.is_empty()).collect()
+    }
+
+    /// The client's end of the connection that has carried the last single read or write.
+    pub fn last_connection(&self) -> Option<SocketAddr> {
+        *self.shared.last_connection.lock().unwrap()
     }
 
     pub fn was_asked_for_ring(&self, tap: usize) -> bool {
@@ -162,10 +201,13 @@ impl Tap {
             let put = PutRequest { bucket, key: key.into(), value: value.into(), intent, ..PutRequest::default() };
             self.node.clone().put(put).await?;
         }
+        if matches!(spoil, Some(Spoil::Delay)) {
+            tokio::time::sleep(DELAY).await;
+        }
         let result = match spoil {
             Some(Spoil::Hold) => pending().await,
             Some(Spoil::Refuse(code)) => Err(v1::Error { code: code.into(), ..v1::Error::default() }.into()),
-            Some(Spoil::Lose) | None => {
+            Some(Spoil::Lose | Spoil::Delay) | None => {
                 // It counts as failed if the client gives up before the node has answered.
                 seen.lock().unwrap().has_node_failed = spoil.is_none();
                 self.forward(request).await

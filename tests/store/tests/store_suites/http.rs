@@ -8,6 +8,7 @@ mod proxy;
 mod standards;
 mod tools;
 mod values;
+mod watches;
 
 use bytes::Bytes;
 use driftkv_harness::cluster::{Cluster, Shape};

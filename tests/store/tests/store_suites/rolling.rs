@@ -9,6 +9,7 @@ mod formats;
 mod maps;
 mod repair;
 mod secured;
+mod watches;
 
 use std::collections::BTreeMap;
 use std::fs;

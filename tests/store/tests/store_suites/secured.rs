@@ -8,6 +8,7 @@ mod folders;
 mod matrix;
 mod quotas;
 mod routes;
+mod watches;
 
 use driftkv_harness::cluster::{NodeProcess, Shape, eventually};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec, UserSpec};

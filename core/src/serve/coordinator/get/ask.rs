@@ -3,7 +3,7 @@
 //!
 //! A client's get asks R owners and keeps the others in reserve. It asks the next one after a refusal, a
 //! lost link or a short silence, and all of them when answers differ. So does the read of an update, and of a
-//! put whose last write wins.
+//! put whose last write wins. The read of a watch asks all, because each must note its interest.
 //!
 //! Invariant: while a get has a reserve, at least R owners have answered or may still answer in time. So
 //! it never runs out of nodes to wait for before it has asked every owner.
@@ -26,7 +26,9 @@ impl Node {
     pub(super) fn may_ask_few(&self, op: &FetchOp) -> bool {
         let hedges_ms = self.hedge.delay_ms() * u64::from(self.shared.settings.cluster.replication_factor);
         let may_miss_some = match &op.reader {
-            Reader::Client { is_monotonic, .. } => !is_monotonic,
+            Reader::Client { is_monotonic, .. } => {
+                !is_monotonic && (!op.is_watched() || planted(Bug::InterestAtAskedOnly))
+            }
             // These two always read, so it must be cheap. A retry looks for its first attempt everywhere.
             Reader::Put(start) => {
                 (start.put.is_timed || op.key.is_map()) && !start.put.is_retry && start.role == Role::Primary
@@ -121,6 +123,7 @@ impl Node {
             is_first_attempt: matches!(&op.reader, Reader::Put(start) if !start.put.is_retry),
             remaining_ms: self.shared.remaining(op.deadline),
             as_fallback: stands_for.is_some(),
+            is_watched: op.is_watched(),
         })
     }
 

@@ -75,6 +75,7 @@ impl Lead {
                     request,
                     remaining_ms,
                     as_fallback: false,
+                    is_watched: false,
                 })
             }
             Phase::Writing { encoded, applied, is_new, .. } => {

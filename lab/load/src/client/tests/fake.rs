@@ -150,6 +150,10 @@ impl Kv for Fake {
         Err(Status::unimplemented("this server has no ring"))
     }
 
+    async fn watch(&self, _: Request<v1::WatchRequest>) -> Result<Response<v1::WatchReply>, Status> {
+        Err(Status::unimplemented("the load client speaks sessions"))
+    }
+
     async fn list(
         &self,
         _: tonic::Request<driftkv_proto::v1::ListRequest>,

@@ -20,6 +20,7 @@ mod busy;
 mod damage;
 mod limits;
 mod order;
+mod watches;
 use busy::{
     a_busy_map_goes_through_rollouts, a_busy_map_has_a_young_provisional, a_busy_map_is_empty_for_a_moment,
     a_cut_interrupts_a_pause, a_map_is_always_being_read, a_pause_is_too_short_for_its_round,
@@ -39,6 +40,7 @@ use order::{
     a_later_write_arrives_during_the_read_of_a_first_attempt, one_side_of_a_cut_puts_very_often,
     two_updates_put_the_same_fields,
 };
+use watches::{a_watch_arrives_during_a_slow_read, a_watched_change_reaches_only_one_owner};
 
 type Scene = (&'static str, Set, fn(&mut Stage));
 
@@ -93,6 +95,8 @@ scenes! {
     a_pause_meets_updates_on_slow_links: Usual,
     a_reader_is_downgraded_after_its_grant: Usual,
     only_retries_count_between_rollouts: Usual,
+    a_watched_change_reaches_only_one_owner: Four,
+    a_watch_arrives_during_a_slow_read: Four,
 }
 
 /// The names of all scenes.

@@ -79,6 +79,7 @@ fn kv_rows(token: String) -> Vec<Row> {
         let put = v1::PutRequest { bucket: bucket.clone(), key: key.clone(), value, intent, ..Default::default() };
         let changes = vec![v1::Change { name: "secret-name".into(), what: Some(v1::change::What::Add(1)) }];
         let update = v1::UpdateRequest { bucket: bucket.clone(), key: key.clone(), changes, ..Default::default() };
+        let watch = |is_map| v1::WatchRequest { get: Some(get.clone()), is_map, ..Default::default() }.encode_to_vec();
         let list = v1::ListRequest { bucket, ..Default::default() };
         let maps = v1::ListRequest { with_maps: true, with_values: true, ..list.clone() };
         let local = v1::ListRequest { this_node_only: true, ..list.clone() };
@@ -88,6 +89,8 @@ fn kv_rows(token: String) -> Vec<Row> {
             kv("Put", "", write, put.encode_to_vec()),
             kv("Update", "", write, update.encode_to_vec()),
             kv("GetMap", "", read, get.encode_to_vec()),
+            kv("Watch", "is_map", read, watch(true)),
+            kv("Watch", "", read, watch(false)),
             kv("List", "with_maps", read, maps.encode_to_vec()),
             kv("List", "", read, list.encode_to_vec()),
             kv("List", "this_node_only", Needs::ReadAll, local.encode_to_vec()),

@@ -47,6 +47,8 @@ pub fn routes() -> Vec<Route> {
             ("HEAD /v1/buckets/{bucket}/maps/{key}", read, 200),
         ];
         routes.extend(rows.map(|(pattern, needs, served)| route(pattern, said, query, needs, served)));
+        let wait = if query.is_empty() { "?wait=1s".to_owned() } else { format!("{query}&wait=1s") };
+        routes.push(route("GET /v1/buckets/{bucket}/maps/{key}", said, &wait, read, 200));
     }
     let others =
         [("GET /v1/openapi.json", 200), ("HEAD /v1/openapi.json", 200), ("POST /v1/openapi.json", 405), ("GET /", 404)];

@@ -247,3 +247,16 @@ async fn what_the_platform_asks_and_nodes_cannot_do_is_told_and_stops_none() {
         assert!(node.log().contains("no traces are sent there, because only http://HOST:PORT"), "{}", node.log());
     }
 }
+
+#[tokio::test]
+async fn a_watch_is_one_span_of_its_callers_trace() {
+    let (collector, address) = Collector::start().await;
+    let cluster = Cluster::start(shape(3, &address.to_string(), "0")).await;
+    let (trace, span, traceparent) = caller();
+    let mut http = Http::open(cluster.nodes[0].client, VERSIONS[0]).await;
+    http.send("GET /v1/buckets/b/maps/k?wait=1s", &[("traceparent", &traceparent)], "").await.is(200);
+    let is_there = |spans: &Vec<Span>| spans.iter().any(|span| span.name == "watch");
+    let spans = eventually("the span arrives", async || Some(collector.spans(&trace)).filter(is_there)).await;
+    let watch = only(&spans, &span, "watch");
+    assert!(watch.kind == SERVER && !watch.is_error, "{watch:?}");
+}
