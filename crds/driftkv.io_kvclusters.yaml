@@ -486,6 +486,7 @@ spec:
                 description: |-
                   N, the number of nodes that own a copy of each key.
                   It is 1 to 7, at most `replicas`, and cannot change. The default is 3.
+                  For fewer nodes, only `driftkv up` lowers this default and those of the quorums.
                 maximum: 7
                 minimum: 1
                 type: integer

@@ -1,12 +1,13 @@
 //! Reads the manifest of a cluster as strictly as Kubernetes. Errors name the line and column, and
 //! list all broken rules at once.
 //!
-//! Invariant: what is accepted here, the API server accepts too, and the other way round.
+//! Invariant: what `parse_manifest` accepts, the API server accepts too, and the other way round.
 //! Reading order:
 //! - `value`: the values of a document, as `kubectl` sends them
 //! - `strict`: their types
 //! - `document`: the fields of a KVCluster
 //! - `rules`: the rules beyond types; beside it `patterns` and `amount`
+//! - `local`: the smaller defaults of `driftkv up`
 //!
 //! Not here: running the cluster (`driftkv up`), and applying the manifest to Kubernetes, where the
 //! API server checks the same rules by CEL.
@@ -24,12 +25,14 @@ use strict::Refusal;
 use value::{Placed, Value};
 
 mod document;
+mod local;
 pub(crate) mod patterns;
 mod rules;
 mod strict;
 mod value;
 
 pub use document::Metadata;
+pub use local::{LocalManifest, parse_local_manifest};
 
 /// The longest `metadata.name`. The names of pods and volumes are made from it.
 pub const NAME_BYTES_MAX: usize = 40;
@@ -115,21 +118,34 @@ impl Object {
 /// The text may contain other objects, also in a `kind: List`. They must be YAML, and are otherwise
 /// ignored.
 pub fn parse_manifest(text: &str, file: &str) -> Result<Manifest, ManifestError> {
+    checked(read(text, file)?.0, file)
+}
+
+/// The KVCluster in `text`, whose rules are not checked yet, and its values as they were written.
+fn read(text: &str, file: &str) -> Result<(Manifest, Placed), ManifestError> {
     let syntax = |Refusal { at, message }: Refusal| {
         let (line, column) = at.unwrap_or_default();
         ManifestError::Syntax { file: file.to_owned(), line, column, message: explained(message, text) }
     };
-    let check = |problems: Vec<String>| match problems.is_empty() {
+    let object = only_cluster(all_objects(text).map_err(syntax)?, file)?;
+    refuse(wrong_heads(&object), file)?;
+    let Some(placed) = object.placed else { return Err(syntax(Refusal::custom(format!("is no {KIND}")))) };
+    check_units(&placed).map_err(syntax)?;
+    let Document { metadata, spec, .. } = Document::deserialize(&placed).map_err(syntax)?;
+    Ok((Manifest { metadata, spec }, placed))
+}
+
+fn checked(manifest: Manifest, file: &str) -> Result<Manifest, ManifestError> {
+    refuse(rules::problems(&manifest.metadata, &manifest.spec), file)?;
+    Ok(manifest)
+}
+
+/// Fails if there are problems.
+fn refuse(problems: Vec<String>, file: &str) -> Result<(), ManifestError> {
+    match problems.is_empty() {
         true => Ok(()),
         false => Err(ManifestError::Invalid { file: file.to_owned(), problems }),
-    };
-    let object = only_cluster(all_objects(text).map_err(syntax)?, file)?;
-    check(wrong_heads(&object))?;
-    let Some(placed) = &object.placed else { return Err(syntax(Refusal::custom(format!("is no {KIND}")))) };
-    check_units(placed).map_err(syntax)?;
-    let Document { metadata, spec, .. } = Document::deserialize(placed).map_err(syntax)?;
-    check(rules::problems(&metadata, &spec))?;
-    Ok(Manifest { metadata, spec })
+    }
 }
 
 /// Refuses a bare number where a unit is needed. The usual advice to write it in quotes would not help.

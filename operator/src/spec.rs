@@ -164,6 +164,7 @@ pub struct KVClusterSpec {
     pub partitions: u32,
     /// N, the number of nodes that own a copy of each key.
     /// It is 1 to 7, at most `replicas`, and cannot change. The default is 3.
+    /// For fewer nodes, only `driftkv up` lowers this default and those of the quorums.
     #[serde(default = "defaults::replication_factor")]
     #[cfg_attr(
         feature = "crd",
@@ -380,11 +381,15 @@ pub struct TracingSpec {
 fn fewer_nodes_than_copies() -> String {
     let why = "replicationFactor must be at most replicas, because each copy of a key needs a node of its own";
     (1..7).rev().fold(format!("'{why}'"), |others, n| {
-        let majority = n / 2 + 1;
-        let works =
-            format!("{{replicas: {n}, replicationFactor: {n}, readQuorum: {majority}, writeQuorum: {majority}}}");
-        format!("self.replicas == {n} ? '{why}. A new cluster can have: {works}' : {others}")
+        format!("self.replicas == {n} ? '{why}. {}' : {others}", advice_for_few_nodes(n))
     })
+}
+
+/// Names all fields that a cluster of `n` nodes must set, if it asks for more copies than that.
+pub(crate) fn advice_for_few_nodes(n: u32) -> String {
+    let majority = n / 2 + 1;
+    let works = format!("{{replicas: {n}, replicationFactor: {n}, readQuorum: {majority}, writeQuorum: {majority}}}");
+    format!("A new cluster can have: {works}")
 }
 
 #[cfg(feature = "crd")]

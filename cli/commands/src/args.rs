@@ -20,7 +20,7 @@ pub mod transfer;
 mod up;
 
 pub use delete::{DeleteArgs, DeleteIntent};
-pub use kv::{CONTEXT_FILE_ID, CONTEXT_ID, GetArgs, KeyArgs, Mode, PutArgs, PutIntent, WriteArgs};
+pub use kv::{CONTEXT_FILE_ID, CONTEXT_ID, GetArgs, KeyArgs, Mode, PutArgs, PutIntent, WatchArgs, WriteArgs};
 pub use layout::LayoutCommand;
 pub use look::{DashboardArgs, InspectArgs};
 pub use secure::SecureArgs;
@@ -53,6 +53,9 @@ pub enum Command {
     /// serves. If the manifest has `security`, the keys are kept in the data directory, and follow
     /// changes of the file without a restart. The command also serves the dashboard, and prints its
     /// address.
+    ///
+    /// With one or two replicas, the defaults of replicationFactor and the quorums shrink to fit. Such
+    /// a cluster keeps its number of copies when it grows.
     Up(UpArgs),
     /// Join running, empty nodes into one cluster
     ///
@@ -74,6 +77,18 @@ pub enum Command {
     Get {
         #[command(flatten)]
         args: GetArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Print a key now and after each change, until Ctrl-C
+    ///
+    /// Each state is what `get` prints, followed by a newline. So a pipe gets an empty line if the key
+    /// has no value. `-o json` prints each state on one line. States that last only a moment may be
+    /// skipped. --timeout limits each read and the wait for the first state. After that, the command
+    /// outlasts nodes that are away.
+    Watch {
+        #[command(flatten)]
+        args: WatchArgs,
         #[command(flatten)]
         connection: Connection,
     },

@@ -1,11 +1,11 @@
-//! Ends the nodes of a laboratory or a demo that was killed (by SIGKILL, or for lack of memory) and
-//! could not end them itself.
+//! Ends the nodes of a laboratory, a demo or an `up --single` that was killed (by SIGKILL, or for lack
+//! of memory) and could not end them itself.
 //! The guard is another process of this program. It waits for the end of its standard input, which
 //! comes when the command ends in any way. A command that ends cleanly writes a byte first.
 //! Invariant: the guard kills only processes whose `--data` is within the cluster's temporary
 //! directory, and deletes only that directory.
-//! Not here: the clean end (`lab::run::local`, `demo::stage`). Without /proc, on systems other
-//! than Linux, no process is killed.
+//! Not here: the clean end (`lab::run::local`, `demo::stage`, `up::single`). Without /proc, on
+//! systems other than Linux, no process is killed.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -23,6 +23,8 @@ use crate::error::Failure;
 pub const LAB_PREFIX: &str = "driftkv-lab-";
 /// How the name of the demo's temporary directory begins.
 pub const DEMO_PREFIX: &str = "driftkv-demo-";
+/// How the name of the temporary directory of `up --single` begins.
+pub const SINGLE_PREFIX: &str = "driftkv-single-";
 
 /// How long processes that are being started may take to get their command line.
 const STARTING_MAX: Duration = Duration::from_secs(1);
@@ -58,15 +60,16 @@ impl Guard {
 /// kills its nodes and deletes `directory`.
 pub fn watch(directory: &Path) -> Result<(), Failure> {
     let name = directory.file_name().map(|name| name.as_bytes()).unwrap_or_default();
-    if ![LAB_PREFIX, DEMO_PREFIX].iter().any(|prefix| name.starts_with(prefix.as_bytes())) {
-        let why = format!("{}: this is not a directory with nodes of a laboratory or a demo", directory.display());
+    if ![LAB_PREFIX, DEMO_PREFIX, SINGLE_PREFIX].iter().any(|prefix| name.starts_with(prefix.as_bytes())) {
+        let why = format!("{}: this is not a temporary directory with nodes", directory.display());
         return Err(Failure::usage(why));
     }
     let is_disarmed = !matches!(std::io::stdin().read(&mut [0]), Ok(0));
     if !is_disarmed {
         // Order: kill first, because a running node would write into the directory that is deleted.
         end_all(directory);
-        let _ = fs::remove_dir_all(directory);
+        // A killed node still finishes its last call to the system, which may create a file.
+        let _ = fs::remove_dir_all(directory).or_else(|_| fs::remove_dir_all(directory));
     }
     Ok(())
 }

@@ -46,6 +46,7 @@ pub mod token;
 pub mod transfer;
 pub mod up;
 mod value;
+pub mod watch;
 
 use args::Command;
 use endpoints::Endpoints;
@@ -61,6 +62,7 @@ pub async fn run(command: Command) -> Result<(), Failure> {
         #[cfg(not(feature = "secure"))]
         Command::Secure(_) => Err(up::secured::unable()),
         Command::Get { args, connection } => kv::get(&args, &Endpoints::find(&connection)?).await,
+        Command::Watch { args, connection } => watch::run(&args, &Endpoints::find(&connection)?).await,
         Command::Put { args, connection } => kv::put(&args, &Endpoints::find(&connection)?).await,
         Command::Delete { args, connection } => kv::delete(&args, &Endpoints::find(&connection)?).await,
         Command::Maps(command) => maps::run(&command, &Endpoints::find(command.nodes())?).await,

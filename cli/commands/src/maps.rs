@@ -9,8 +9,8 @@
 
 pub mod entry;
 pub mod other;
-mod part;
-mod read;
+pub(crate) mod part;
+pub(crate) mod read;
 mod update;
 
 use std::collections::BTreeSet;

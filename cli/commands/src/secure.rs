@@ -17,7 +17,7 @@ use std::path::Path;
 
 use driftkv_admin::AdminEndpoint;
 use driftkv_operator::credentials::KEYS_FILE;
-use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX, parse_manifest};
+use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX, parse_local_manifest};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
 use driftkv_proto::security::admins;
 use driftkv_proto::security::folder::{ACCESS, CA};
@@ -35,8 +35,8 @@ const UNCHANGED: &str = "Nothing was changed.";
 /// Runs the command.
 pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
     let file = input::name(&args.file).display().to_string();
-    let manifest = parse_manifest(&input::text(&args.file, TEXT_BYTES_MAX)?, &file);
-    let manifest = manifest.map_err(|error| Failure::usage(error.to_string()).hint(UNCHANGED))?;
+    let local = parse_local_manifest(&input::text(&args.file, TEXT_BYTES_MAX)?, &file, None);
+    let manifest = local.map_err(|error| Failure::usage(error.to_string()).hint(UNCHANGED))?.manifest;
     let Some(spec) = &manifest.spec.security else {
         return Err(Failure::usage(format!("{file} has no `security`")).hint(
             "`security: {}` under `spec` asks for a secured cluster with one user. To turn security off,\n\

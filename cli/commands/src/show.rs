@@ -22,11 +22,18 @@ pub fn is_raw(output: Output, is_terminal: bool) -> bool {
 
 /// Writes the answer of a get. Without a value it writes nothing, except as JSON or YAML.
 pub fn get(key: &Key, output: Output, reply: &v1::GetReply, is_terminal: bool) -> Result<(), Failure> {
-    match (output, reply.siblings.as_slice()) {
-        (Output::Json | Output::Yaml, _) => style::print_value(output, &get_json(key, reply)),
-        (Output::Text, []) => Ok(()),
-        (Output::Text, [only]) if !is_terminal => style::print(&only.value),
-        (Output::Text, siblings) => style::print(get_text(Paint::stdout(), key, siblings, reply)),
+    match output {
+        Output::Json | Output::Yaml => style::print_value(output, &get_json(key, reply)),
+        Output::Text => style::print(get_as_text(key, reply, is_terminal)),
+    }
+}
+
+/// The answer of a get as a terminal or a pipe gets it.
+pub fn get_as_text(key: &Key, reply: &v1::GetReply, is_terminal: bool) -> Vec<u8> {
+    match reply.siblings.as_slice() {
+        [] => Vec::new(),
+        [only] if !is_terminal => only.value.to_vec(),
+        siblings => get_text(Paint::stdout(), key, siblings, reply).into_bytes(),
     }
 }
 

@@ -2,13 +2,15 @@
 //! Order: manifest, data directory and its lock, ports and node program are checked before anything
 //! starts, so that a mistake leaves nothing behind. Then come start, wait, bootstrap or adoption,
 //! the dashboard, and the watch over the nodes.
-//! Not here: what each step does (`plan`, `data_dir`, `secured`, `group`, `restoring`, `resume`, `resize`).
+//! Not here: what each step does (`plan`, `data_dir`, `secured`, `group`, `restoring`, `resume`, `resize`),
+//! and the throwaway node of `--single` (`single`).
 
 pub mod anew;
 #[cfg_attr(not(feature = "dashboard"), path = "up/no_dashboard.rs")]
 mod dashboard;
 pub mod data_dir;
 pub mod group;
+mod manifest_file;
 mod opening;
 mod original;
 pub mod plan;
@@ -18,20 +20,21 @@ mod restoring;
 mod resume;
 #[cfg_attr(not(feature = "secure"), path = "up/unsecured.rs")]
 pub mod secured;
+mod single;
 
 use std::fs;
 use std::path::Path;
 use std::pin::pin;
 
 use driftkv_client::Connector;
-use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX};
+use driftkv_operator::manifest::Manifest;
 
 use crate::args::UpArgs;
 use crate::cluster_file::{self, ClusterFile};
 use crate::connector::credentials;
 use crate::endpoints;
 use crate::error::Failure;
-use crate::input;
+use crate::guard;
 use crate::lock;
 use crate::signals::Signals;
 use crate::style::{self, Paint, count, duration};
@@ -48,15 +51,26 @@ const UNSECURED: &str = "the cluster is unsecured: every account on this machine
 
 /// Runs the command until a signal comes.
 pub async fn run(args: &UpArgs) -> Result<(), Failure> {
-    let manifest = match &args.file {
-        Some(file) => plan::manifest(&input::text(file, TEXT_BYTES_MAX)?, &file.display().to_string())?,
-        None => plan::example()?,
-    };
+    match &args.guard {
+        Some(directory) => guard::watch(directory),
+        None if args.single => single::run(args).await,
+        None => run_cluster(args).await,
+    }
+}
+
+async fn run_cluster(args: &UpArgs) -> Result<(), Failure> {
     let path = endpoints::data_dir(args.data.as_deref());
+    // `make_plan` reads the file again under the lock, and reports it if it is damaged.
+    let copies = ClusterFile::read(&path).ok().flatten().map(|before| before.replication_factor);
+    let (manifest, warnings) = match &args.file {
+        Some(file) => manifest_file::read(file, copies)?,
+        None => (plan::example()?, Vec::new()),
+    };
     if args.dry_run {
         data_dir::check_ours(&path)?;
         let (plan, before) = make_plan(args, &manifest, &path)?;
         Security::prepare(&plan)?;
+        manifest_file::warn(&warnings);
         let message = match before {
             Some(before) => resize::preview(&plan, &before).await,
             None => {
@@ -99,6 +113,7 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     }
     let claim = data.claim()?;
     style::print_text(&plan.headline(before.is_some()))?;
+    manifest_file::warn(&warnings);
     let outcome = run_nodes(args, &plan, &mut security, &program, &mut signals, restore.as_ref()).await;
     let (Err(failure), None) = (&outcome, restore) else { return outcome };
     let Some(before) = before else { return Err(give_up_first(data.path(), has_data, failure.clone())) };

@@ -10,7 +10,7 @@ use driftkv_commands::args::maps::MapsCommand;
 use driftkv_commands::args::transfer::{ExportArgs, ImportArgs, KeysArgs};
 use driftkv_commands::args::{
     BucketsArgs, CONTEXT_FILE_ID, CONTEXT_ID, DamageArgs, DashboardArgs, DeleteArgs, GetArgs, InspectArgs,
-    LayoutCommand, Output, PutArgs, RingArgs, parse_time,
+    LayoutCommand, Output, PutArgs, RingArgs, WatchArgs, parse_time,
 };
 use driftkv_commands::style::shell;
 
@@ -199,6 +199,18 @@ pub enum Command {
     Get {
         #[command(flatten)]
         args: GetArgs,
+        #[command(flatten)]
+        via: Via,
+    },
+    /// Print a key now and after each change, until Ctrl-C
+    ///
+    /// Each state is what `get` prints, followed by a newline. So a pipe gets an empty line if the key
+    /// has no value. `-o json` prints each state on one line. States that last only a moment may be
+    /// skipped. --timeout limits each read and the wait for the first state. After that, the command
+    /// outlasts nodes that are away.
+    Watch {
+        #[command(flatten)]
+        args: WatchArgs,
         #[command(flatten)]
         via: Via,
     },

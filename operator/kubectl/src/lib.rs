@@ -17,7 +17,7 @@ use driftkv_client::Connector;
 use driftkv_commands::error::Failure;
 use driftkv_commands::program;
 use driftkv_commands::style::one_line;
-use driftkv_commands::{buckets, damage, inspect, kv, layout, manual, maps, ring, transfer};
+use driftkv_commands::{buckets, damage, inspect, kv, layout, manual, maps, ring, transfer, watch};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
@@ -89,6 +89,10 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Get { args, via } => {
             let nodes = reach_via(&which, &via).await?;
             nodes.explain(kv::get(&args, &nodes.endpoints()).await)
+        }
+        Command::Watch { args, via } => {
+            let nodes = reach_via(&which, &via).await?;
+            nodes.explain(watch::run(&args, &nodes.endpoints()).await)
         }
         Command::Put { args, via } => {
             let nodes = reach_via(&which, &via).await?;

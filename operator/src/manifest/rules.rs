@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use driftkv_config::buckets::Buckets;
-use driftkv_config::cluster::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field};
+use driftkv_config::cluster::{ClusterConfig, ConfigError, DISK_BYTES_RESERVED_CEILING, Field};
 
 use super::patterns::{
     is_bucket, is_class, is_domain, is_duration, is_endpoint, is_host, is_image, is_key, is_label, is_pattern,
@@ -15,7 +15,7 @@ use super::{Metadata, NAME_BYTES_MAX};
 use crate::amount::billionths;
 use crate::spec::{
     BackupsSpec, BucketSpec, Conflicts, Effect, KVClusterSpec, Matching, MaxBytes, Mode, NEVER, PodsSpec, Resources,
-    SecuritySpec, Toleration, TracingSpec, UserSpec, quota,
+    SecuritySpec, Toleration, TracingSpec, UserSpec, advice_for_few_nodes, quota,
 };
 
 /// How a manifest says what `--ttl never` says.
@@ -37,7 +37,7 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
     let mut problems = Problems::default();
     problems.metadata(metadata);
     if let Err(errors) = ClusterConfig::from(spec).validate() {
-        problems.0.extend(errors.iter().map(|error| format!("spec.{}", error.describe(Field::manifest_name))));
+        problems.0.extend(errors.iter().map(|error| describe(error, spec.replicas)));
     }
     let may_be_unsafe = spec.mode == Mode::Leader && spec.allow_faults;
     problems.check(!spec.unsafe_leadership || may_be_unsafe, || {
@@ -66,6 +66,17 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
     problems.pods(&spec.pods);
     problems.tracing(spec.tracing.as_ref());
     problems.0
+}
+
+/// The sentence for a broken rule. Fewer copies need smaller quorums too, so that refusal names all three fields.
+fn describe(error: &ConfigError, replicas: u32) -> String {
+    let sentence = format!("spec.{}", error.describe(Field::manifest_name));
+    match error {
+        ConfigError::Exceeds { field: Field::ReplicationFactor, .. } if replicas > 0 => {
+            format!("{sentence}. {}", advice_for_few_nodes(replicas))
+        }
+        _ => sentence,
+    }
 }
 
 #[derive(Default)]

@@ -245,6 +245,16 @@ fn all_broken_rules_are_listed_with_the_names_of_the_manifest() {
 }
 
 #[test]
+fn one_refusal_names_all_fields_that_fewer_nodes_need_as_the_crd_does() {
+    for replicas in [1, 2] {
+        let error = refused("replicas: 3", &format!("replicas: {replicas}"));
+        let (_, works) = error.split_once("A new cluster can have: ").unwrap();
+        assert_eq!(parse(&SMALLEST.replace("replicas: 3", works)).unwrap().spec.replicas, replicas, "{error}");
+        assert!(crd_yaml().unwrap().contains(works), "{works}");
+    }
+}
+
+#[test]
 fn one_cluster_among_other_documents_is_found_and_lines_stay_true() {
     let other = "# first\n---\nkind: ConfigMap\ndata: {a: b}\n---\n";
     assert_eq!(parse(&format!("{other}{SMALLEST}---\n# nothing\n")).unwrap(), parse(SMALLEST).unwrap());

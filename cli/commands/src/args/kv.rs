@@ -1,4 +1,4 @@
-//! The flags of `get` and `put`, and those that other commands for one key share with them.
+//! The flags of `get`, `watch` and `put`, and those that other commands for one key share with them.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -80,6 +80,18 @@ pub struct GetArgs {
     /// How old the answer of an eventual get may be, in a cluster with a leader [default: any age]
     #[arg(long, value_name = "DURATION", value_parser = parse_time)]
     pub max_age: Option<Duration>,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct WatchArgs {
+    #[command(flatten)]
+    pub read: GetArgs,
+    /// Watch the counter, set or map of KEY instead of its value, and print it as `map get` does
+    #[arg(long)]
+    pub map: bool,
+    /// End after this many states, of which the present one is the first [default: no end]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
+    pub count: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]

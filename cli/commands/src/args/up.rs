@@ -1,8 +1,13 @@
 //! The flags of `driftkv up`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args as ClapArgs;
+
+/// The flags that make no sense for a throwaway node. The flags that require `--single` name them too, because
+/// clap does not ask for a required flag that would conflict.
+const NOT_SINGLE: [&str; 6] = ["data", "base_port", "dashboard_port", "dry_run", "restore", "accept_loss"];
 
 #[derive(Debug, ClapArgs)]
 pub struct UpArgs {
@@ -33,4 +38,28 @@ pub struct UpArgs {
     /// Restore although directories of nodes are missing, or were not copied under one hold
     #[arg(long, requires = "restore")]
     pub accept_loss: bool,
+    /// Run one unsecured node for tests, on free ports and without a dashboard. When it serves, its
+    /// address is the only line on stdout. Its data is deleted when it stops. It takes all settings
+    /// from --file, except that N, R and W are 1
+    #[arg(long, conflicts_with_all = NOT_SINGLE)]
+    pub single: bool,
+    /// With --single, the address for clients, such as 0.0.0.0:7400 in a container [default: a free
+    /// port of 127.0.0.1]
+    #[arg(long, value_name = "IP:PORT", value_parser = parse_listen, requires = "single",
+          conflicts_with_all = NOT_SINGLE)]
+    pub listen: Option<SocketAddr>,
+    /// With --single, also stop when stdin ends. Give it a pipe, and the node ends with your process
+    #[arg(long, requires = "single", conflicts_with_all = NOT_SINGLE)]
+    pub stop_on_eof: bool,
+    /// Stop the node that a killed `up --single` left behind in this directory
+    #[arg(long, value_name = "DIR", hide = true)]
+    pub guard: Option<PathBuf>,
+}
+
+fn parse_listen(text: &str) -> Result<SocketAddr, String> {
+    match text.parse::<SocketAddr>() {
+        Ok(address) if address.port() == 0 => Err("for a free port, leave out --listen".to_owned()),
+        Ok(address) => Ok(address),
+        Err(_) => Err("write an IP address and a port, such as 0.0.0.0:7400".to_owned()),
+    }
 }

@@ -30,15 +30,22 @@ pub async fn run(args: &GetArgs, part: &Part, endpoints: &Endpoints) -> Result<(
             }
             style::print_value(output, &fields.into())?;
         }
-        Output::Text if reply.entries.is_empty() => {}
-        Output::Text if std::io::stdout().is_terminal() => style::print(for_people(Paint::stdout(), part, &reply))?,
-        Output::Text => style::print(for_pipe(part, &reply.entries)?)?,
+        Output::Text => style::print(as_text(part, &reply, std::io::stdout().is_terminal())?)?,
     }
     if reply.entries.is_empty() {
         let hint = other::instead_of_entries(&endpoints.connect()?, &key, &rest, "get", &options).await;
         return Err(Failure::new(Exit::NotFound, format!("not found: {}", part.absent(&key))).hint(hint));
     }
     Ok(())
+}
+
+/// The entries of `reply`, which all belong to `part`, as a terminal or a pipe gets them.
+pub fn as_text(part: &Part, reply: &MapReply, is_terminal: bool) -> Result<Vec<u8>, Failure> {
+    match reply.entries.as_slice() {
+        [] => Ok(Vec::new()),
+        _ if is_terminal => Ok(for_people(Paint::stdout(), part, reply).into_bytes()),
+        entries => for_pipe(part, entries),
+    }
 }
 
 fn for_pipe(part: &Part, entries: &[Entry]) -> Result<Vec<u8>, Failure> {

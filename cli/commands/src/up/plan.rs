@@ -5,6 +5,7 @@
 //! Not here: the rules of a manifest (`driftkv_operator::manifest`).
 
 mod arguments;
+mod single;
 
 use std::ffi::OsString;
 use std::fs;
@@ -14,11 +15,11 @@ use std::path::{Path, PathBuf};
 use driftkv_admin::AdminEndpoint;
 use driftkv_admin::settle::{Candidate, Fixed};
 use driftkv_client::Connector;
-use driftkv_operator::manifest::{Manifest, parse_manifest};
+use driftkv_operator::manifest::Manifest;
 use driftkv_operator::spec::KVClusterSpec;
 use driftkv_proto::v1::{Member, Mode};
 
-use super::data_dir;
+use super::{data_dir, manifest_file};
 use crate::cluster_file::{ADMIN, ClusterFile, NodeEntry, node_data};
 use crate::endpoints::DATA_DEFAULT;
 use crate::error::Failure;
@@ -80,7 +81,7 @@ pub fn example() -> Result<Manifest, Failure> {
 
 /// The manifest in `text`; `file` is its name in errors.
 pub fn manifest(text: &str, file: &str) -> Result<Manifest, Failure> {
-    parse_manifest(text, file).map_err(|error| Failure::usage(error.to_string()).hint("Nothing was started."))
+    manifest_file::parse(text, file, None).map(|local| local.manifest)
 }
 
 impl Plan {
@@ -346,7 +347,7 @@ impl NodePlan {
             is_zone_new: false,
             connector: connector.clone(),
         };
-        node.arguments = arguments(spec, &node);
+        node.arguments = arguments(spec, &node, &node.client());
         Ok(node)
     }
 

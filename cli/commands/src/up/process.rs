@@ -26,6 +26,8 @@ const LOG_VARIABLES: &str = "DRIFTKV_LOG_";
 /// The signal with which a node ends itself when it must not go on: after a disk failure, or for an
 /// injected crash.
 const ABORT: i32 = 6;
+/// How the line begins that says where a log is.
+pub const WHOLE_LOG: &str = "The whole log: ";
 const LOG_LINES_SHOWN: usize = 12;
 const LOG_BYTES_READ: u64 = 16 * 1024;
 
@@ -161,7 +163,7 @@ pub fn log_tail(log: &Path) -> String {
     let text = String::from_utf8_lossy(&bytes);
     let lines: Vec<&str> = text.lines().rev().take(LOG_LINES_SHOWN).collect();
     let lines = lines.into_iter().rev().map(|line| format!("  | {}\n", crate::style::one_line(line)));
-    lines.collect::<String>() + &format!("The whole log: {}", log.display())
+    lines.collect::<String>() + &format!("{WHOLE_LOG}{}", log.display())
 }
 
 /// The last line of a node's log, or nothing if there is none. After an exit code, this line says

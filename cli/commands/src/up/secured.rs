@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use driftkv_client::Connector;
-use driftkv_operator::manifest::{TEXT_BYTES_MAX, parse_manifest};
+use driftkv_operator::manifest::{TEXT_BYTES_MAX, parse_local_manifest};
 use driftkv_operator::spec::{KVClusterSpec, SecurityMode, SecuritySpec};
 use tokio::time::sleep;
 
@@ -196,7 +196,8 @@ impl Watched {
         let file = self.path.display().to_string();
         let manifest = read
             .map_err(|failure| failure.message)
-            .and_then(|text| parse_manifest(&text, &file).map_err(|error| error.to_string()));
+            .and_then(|text| parse_local_manifest(&text, &file, None).map_err(|error| error.to_string()))
+            .map(|local| local.manifest);
         Some(manifest.and_then(|manifest| match wanted(&manifest.spec) {
             _ if manifest.metadata.name != plan.name => Err(format!("{file} is now of another cluster")),
             spec if (spec.mode != SecurityMode::Disabled) == has_keys => Ok(spec),

@@ -11,7 +11,7 @@ fn help_names_every_command_and_goes_to_stdout() {
     let output = driftkv(&["--help"]);
     let help = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-    for command in ["up", "get", "put", "delete", "status", "ring", "chaos"] {
+    for command in ["up", "get", "watch", "put", "delete", "status", "ring", "chaos"] {
         assert!(help.contains(&format!("\n  {command} ")), "{command} is not in:\n{help}");
     }
 }

@@ -52,10 +52,16 @@ fn a_cluster_grows_changes_its_mind_shrinks_and_grows_over_retired_directories()
 }
 
 #[test]
-fn a_single_node_grows_in_several_steps() {
-    let one_copy = "  replicationFactor: 1\n  readQuorum: 1\n  writeQuorum: 1\n";
-    let up = filled(&manifest(1, one_copy));
-    wait_for_size(&up.restart(|path| fs::write(path.join("cluster.yaml"), manifest(4, one_copy)).unwrap()), 4);
+fn a_single_node_needs_no_quorums_and_grows_in_several_steps_with_its_one_copy() {
+    let up = resized(filled(&manifest(1, "")), 4);
+    wait_for_size(&up, 4);
+    let preview = |more: &str| up.driftkv_reading(&["up", "-f", "-", "--dry-run"], manifest(4, more).as_bytes());
+    preview("").ended(0).reports(&["warning: t has 4 nodes, but its replicationFactor stays 1"]);
+    assert_eq!(preview("  replicationFactor: 1\n").ended(0).stderr, "");
+    preview("  replicationFactor: 3\n").ended(2).reports(&["the data has 1, now it would be 3"]);
+    preview("  readQuorum: 2\n").ended(2).reports(&["spec.readQuorum is 2", "The data has replicationFactor 1"]);
+    let up = up.restart(|_| ());
+    assert!(up.lines()[0].starts_with("resuming t: 4 nodes, N=1 R=1 W=1"), "{:?}", up.lines());
 }
 
 #[test]

@@ -26,6 +26,14 @@ fn a_bad_manifest_is_refused_with_its_place_before_anything_starts() {
 }
 
 #[test]
+fn security_without_a_value_earns_a_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let preview = |more: &str| run(&["up", "-f", "-", "--dry-run"], directory.path(), manifest(2, more).as_bytes());
+    preview("  security:\n").ended(0).reports(&["warning: `security:` has no value", "`security: {}`"]);
+    assert_eq!(preview("  security: {}\n").ended(0).stderr, "");
+}
+
+#[test]
 fn a_port_in_use_is_named_before_anything_starts() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("cluster.yaml"), manifest(3, "")).unwrap();

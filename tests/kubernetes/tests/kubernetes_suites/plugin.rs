@@ -22,6 +22,7 @@ fn help_names_every_command() {
         "logs",
         "report",
         "get",
+        "watch",
         "put",
         "delete",
         "counter",

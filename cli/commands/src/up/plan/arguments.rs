@@ -9,8 +9,8 @@ use driftkv_proto::v1::Mode;
 use super::NodePlan;
 use crate::leader;
 
-/// The command line of one node; see `driftkv-node --help`.
-pub fn arguments(spec: &KVClusterSpec, node: &NodePlan) -> Vec<OsString> {
+/// The command line of one node that listens for clients at `listen`; see `driftkv-node --help`.
+pub fn arguments(spec: &KVClusterSpec, node: &NodePlan, listen: &str) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = Vec::new();
     let mut flag = |name: &str, value: &dyn AsRef<std::ffi::OsStr>| {
         arguments.push(name.into());
@@ -24,7 +24,7 @@ pub fn arguments(spec: &KVClusterSpec, node: &NodePlan) -> Vec<OsString> {
         flag("--mode", &leader::mode(spec.wire_mode()));
     }
     flag("--data", &node.data);
-    flag("--listen-client", &node.client());
+    flag("--listen-client", &listen);
     flag("--listen-peer", &node.peer());
     flag("--listen-admin", &node.admin());
     flag("--listen-metrics", &node.metrics());
