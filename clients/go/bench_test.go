@@ -23,7 +23,7 @@ func BenchmarkRoutedGet(b *testing.B) {
 	var members []*member
 	for _, name := range numbers(5) {
 		m := &member{}
-		m.usable.Store(&node{address: name, kv: instant{}})
+		m.usable.Store(&node{connection: &connection{address: name, kv: instant{}}})
 		members, reply.Nodes = append(members, m), append(reply.Nodes, &pb.RingNode{})
 	}
 	bucket.client.router.ring.Store(newRing(reply, members, ""))

@@ -41,7 +41,7 @@ func (b *Bucket) Name() string { return b.name }
 // their merge instead, and does not write that back.
 func (b *Bucket) Get(ctx context.Context, key string, options ...Option) ([]byte, error) {
 	s := b.settings.with(options)
-	reply, err := b.read(ctx, b.call(ctx, key, s), nil)
+	reply, err := b.read(ctx, b.call(ctx, key, s))
 	if err != nil {
 		return nil, err
 	}
@@ -50,33 +50,25 @@ func (b *Bucket) Get(ctx context.Context, key string, options ...Option) ([]byte
 
 // Siblings returns all values of a key. It is no error if there are none.
 func (b *Bucket) Siblings(ctx context.Context, key string, options ...Option) (Siblings, error) {
-	reply, err := b.read(ctx, b.call(ctx, key, b.settings.with(options)), nil)
+	reply, err := b.read(ctx, b.call(ctx, key, b.settings.with(options)))
 	if err != nil {
 		return Siblings{}, err
 	}
-	siblings := Siblings{Context: reply.Context}
-	for _, sibling := range reply.Siblings {
-		var expiresAt time.Time
-		if sibling.ExpiresAtMs != 0 {
-			expiresAt = time.UnixMilli(int64(sibling.ExpiresAtMs))
-		}
-		siblings.Values = append(siblings.Values, Sibling{present(sibling.Value), expiresAt})
-	}
-	return siblings, nil
+	return siblingsOf(reply), nil
 }
 
 // Put replaces all values of the key with value. To change a value, use [Bucket.Update], because
 // a Get followed by a Put loses what others write between the two.
 func (b *Bucket) Put(ctx context.Context, key string, value []byte, options ...Option) error {
 	call := b.call(ctx, key, b.settings.with(options))
-	return b.put(ctx, call, value, write{intent: pb.Intent_INTENT_OVERWRITE_ALL}, nil)
+	return b.put(ctx, call, value, write{intent: pb.Intent_INTENT_OVERWRITE_ALL})
 }
 
 // Create writes value unless the key has one, and fails with [ErrAlreadyExists] otherwise. Only a
 // leader makes that exact. Without one, two concurrent calls may both succeed and leave siblings.
 func (b *Bucket) Create(ctx context.Context, key string, value []byte, options ...Option) error {
 	call := b.call(ctx, key, b.settings.with(options))
-	return b.put(ctx, call, value, write{intent: pb.Intent_INTENT_CREATE_ONLY}, nil)
+	return b.put(ctx, call, value, write{intent: pb.Intent_INTENT_CREATE_ONLY})
 }
 
 // Delete deletes all values of the key. It is no error if there are none. A map, counter or set
@@ -112,19 +104,18 @@ func (b *Bucket) call(ctx context.Context, key string, s *settings) call {
 	return call{target: target, settings: s, deadline: deadline(ctx, s)}
 }
 
-// read uses a unary call if via is nil, and so does put.
-func (b *Bucket) read(ctx context.Context, call call, via *sessions) (*pb.GetReply, error) {
+func (b *Bucket) read(ctx context.Context, call call) (*pb.GetReply, error) {
 	return retry(ctx, b.client, call, func(ctx context.Context, a attempt) (*pb.GetReply, *Error) {
 		request := call.getRequest(a)
-		if !via.takes(call) {
-			return unary(ctx, a, a.node.kv.Get, request)
+		if !call.isInSession() {
+			return unary(ctx, a, a.conn.kv.Get, request)
 		}
 		message := &pb.SessionRequest{Request: &pb.SessionRequest_Get{Get: request}}
-		return inSession(ctx, via, a, message, (*pb.SessionReply).GetGet)
+		return inSession(ctx, call.turn.batch, a, message, (*pb.SessionReply).GetGet)
 	})
 }
 
-func (b *Bucket) put(ctx context.Context, call call, value []byte, w write, via *sessions) error {
+func (b *Bucket) put(ctx context.Context, call call, value []byte, w write) error {
 	call.target.isWrite, call.payloadBytes = true, len(value)
 	id := newRequestID()
 	_, err := retry(ctx, b.client, call, func(ctx context.Context, a attempt) (*pb.PutReply, *Error) {
@@ -133,11 +124,11 @@ func (b *Bucket) put(ctx context.Context, call call, value []byte, w write, via 
 			Context: w.context, Intent: w.intent, TtlMs: w.ttlMs(call.settings),
 			RequestId: id, IsRetry: a.isRetry, Options: a.options(call.settings),
 		}
-		if !via.takes(call) {
-			return unary(ctx, a, a.node.kv.Put, request)
+		if !call.isInSession() {
+			return unary(ctx, a, a.conn.kv.Put, request)
 		}
 		message := &pb.SessionRequest{Request: &pb.SessionRequest_Put{Put: request}}
-		return inSession(ctx, via, a, message, (*pb.SessionReply).GetPut)
+		return inSession(ctx, call.turn.batch, a, message, (*pb.SessionReply).GetPut)
 	})
 	return err
 }
@@ -146,10 +137,15 @@ func (b *Bucket) delete(ctx context.Context, call call, w write) error {
 	call.target.isWrite = true
 	id := newRequestID()
 	_, err := retry(ctx, b.client, call, func(ctx context.Context, a attempt) (*pb.PutReply, *Error) {
-		return unary(ctx, a, a.node.kv.Delete, &pb.DeleteRequest{
+		request := &pb.DeleteRequest{
 			Bucket: b.name, Key: []byte(call.target.key), Context: w.context, Intent: w.intent,
 			RequestId: id, IsRetry: a.isRetry, Options: a.options(call.settings),
-		})
+		}
+		if !call.isInSession() {
+			return unary(ctx, a, a.conn.kv.Delete, request)
+		}
+		message := &pb.SessionRequest{Request: &pb.SessionRequest_Delete{Delete: request}}
+		return inSession(ctx, call.turn.batch, a, message, (*pb.SessionReply).GetPut)
 	})
 	return err
 }
@@ -159,6 +155,22 @@ func (c call) getRequest(a attempt) *pb.GetRequest {
 		Bucket: c.target.bucket, Key: []byte(c.target.key),
 		Mode: pb.ReadMode(c.target.mode), Options: a.options(c.settings),
 	}
+}
+
+func siblingsOf(reply *pb.GetReply) Siblings {
+	siblings := Siblings{Context: reply.GetContext()}
+	for _, sibling := range reply.GetSiblings() {
+		siblings.Values = append(siblings.Values, Sibling{present(sibling.Value), expiry(sibling.ExpiresAtMs)})
+	}
+	return siblings
+}
+
+// expiry returns the zero time for what never expires.
+func expiry(ms uint64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(ms))
 }
 
 func valuesOf(reply *pb.GetReply) [][]byte {

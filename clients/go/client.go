@@ -1,4 +1,4 @@
-// This file makes and closes a client. The client owns all connections and goroutines.
+// This file makes, checks and closes a client. The client owns all connections and goroutines.
 
 package driftkv
 
@@ -9,6 +9,11 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"google.golang.org/grpc/codes"
+	health "google.golang.org/grpc/health/grpc_health_v1"
+
+	pb "driftkv.io/driftkv/driftkvv1"
 )
 
 // Client talks to one cluster. It is safe for concurrent use, and so are its handles.
@@ -16,6 +21,7 @@ type Client struct {
 	defaults    *settings
 	credentials *credentials
 	router      *router
+	watches     watchPool
 	// life ends with Close.
 	life context.Context
 	end  context.CancelFunc
@@ -30,6 +36,9 @@ type Client struct {
 // Connect waits for no node, so it fails only if an address, an option or the folder is wrong.
 func Connect(addresses string, options ...ClientOption) (*Client, error) {
 	config := config{zone: os.Getenv("DRIFTKV_ZONE"), defaults: settings{timeout: DefaultTimeout}}
+	config.dialer.lookUp = func(ctx context.Context, host string) ([]string, error) {
+		return net.DefaultResolver.LookupHost(ctx, host)
+	}
 	for _, option := range options {
 		option.configure(&config)
 	}
@@ -50,7 +59,8 @@ func Connect(addresses string, options ...ClientOption) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.router, err = newRouter(given, config.zone, c.credentials); err != nil {
+	config.dialer.credentials = c.credentials
+	if c.router, err = newRouter(given, config.zone, config.dialer); err != nil {
 		return nil, err
 	}
 	c.life, c.end = context.WithCancel(context.Background())
@@ -66,10 +76,34 @@ func (c *Client) Bucket(name string, options ...Option) *Bucket {
 	return &Bucket{client: c, name: name, settings: c.defaults.with(options)}
 }
 
-// Close ends all calls, connections and goroutines of the client. It may be called more than once,
+// Ping succeeds if a node says that it serves, and accepts the credentials. It does not show that a
+// quorum can be reached. Like other calls, it tries until its time is over.
+func (c *Client) Ping(ctx context.Context, options ...Option) error {
+	s := c.defaults.with(options)
+	call := call{settings: s, deadline: deadline(ctx, s), needsNoBucket: true}
+	_, err := retry(ctx, c, call, func(ctx context.Context, a attempt) (*pb.RingReply, *Error) {
+		state, failure := unary(ctx, a, a.conn.health.Check, &health.HealthCheckRequest{Service: pb.Kv_ServiceDesc.ServiceName})
+		if failure != nil {
+			return nil, failure
+		}
+		if state.Status != health.HealthCheckResponse_SERVING {
+			return nil, &Error{Code: ErrNotReady, Message: a.conn.address + " does not serve"}
+		}
+		// Health is open to everybody, so it says nothing about the token.
+		ring, failure := unary(ctx, a, a.conn.kv.GetRing, &pb.RingRequest{})
+		if failure != nil && failure.transport == codes.Unimplemented {
+			return nil, nil
+		}
+		return ring, failure
+	})
+	return err
+}
+
+// Close ends all calls, watches, connections and goroutines of the client. It may be called more than once,
 // and always returns nil.
 func (c *Client) Close() error {
 	c.end()
+	c.watches.close()
 	c.router.close()
 	return nil
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 
 	pb "driftkv.io/driftkv/driftkvv1"
@@ -64,6 +66,7 @@ func TestGetTellsNoValueFromAnEmptyOneAndFromSiblings(t *testing.T) {
 	_, err = b.Get(t.Context(), "k")
 	siblings, _ := errors.AsType[*SiblingsError](err)
 	equal(t, "siblings", fmt.Sprintf("%s", siblings.Values), "[a b b]")
+	equal(t, "names the setting", strings.Contains(err.Error(), "LastWriteWins"), true)
 	value, err = b.Get(t.Context(), "k")
 	must(t, err)
 	equal(t, "bytes", len(value), len(large))
@@ -128,14 +131,23 @@ func TestCloseEndsCallsAndLeavesNoGoroutine(t *testing.T) {
 	go func() { ended <- b.Put(context.Background(), "k", nil) }()
 	go func() { ended <- b.PutMany(context.Background(), map[string][]byte{"k": nil}) }()
 	eventually(t, "both have arrived", func() bool { return len(nodes[0].received())+len(nodes[1].received()) == 2 })
+	// The connections that they wait on are replaced, and must be closed all the same.
+	for _, n := range b.client.router.candidates(nil, target{hasKey: true}) {
+		n.redial(time.Now(), true)
+	}
 	must(t, b.client.Close())
 	matches(t, <-ended, ErrClosed, ErrMaybeApplied)
 	matches(t, <-ended, ErrClosed, ErrMaybeApplied)
 	matches(t, b.Put(t.Context(), "k", nil), ErrClosed)
+	awaitNoGoroutines(t)
+}
+
+func awaitNoGoroutines(t *testing.T) {
+	t.Helper()
 	eventually(t, "no goroutine of a client is left", func() bool {
 		var stacks strings.Builder
 		must(t, pprof.Lookup("goroutine").WriteTo(&stacks, 1))
-		for _, name := range []string{"(*router)", "(*session", "http2Client", "addrConn", "CallbackSerializer"} {
+		for _, name := range []string{"(*router)", "(*session", "(*redialer)", "(*watcher)", "newGuard", "http2Client", "addrConn", "CallbackSerializer"} {
 			if strings.Contains(stacks.String(), name) {
 				return false
 			}
@@ -152,4 +164,20 @@ func TestATimeToLiveWithoutAUnitIsRefusedWithAdvice(t *testing.T) {
 	equal(t, "names the unit", strings.Contains(err.Error(), "time.Second"), true)
 	must(t, b.Put(t.Context(), "k", nil, WithTTL(3600*time.Second)))
 	equal(t, "time to live", *sent[*pb.PutRequest](f)[0].TtlMs, 3_600_000)
+}
+
+func TestPingNeedsANodeThatServesAndTakesTheToken(t *testing.T) {
+	idle, serving := serve(t, inTurn()), serve(t, inTurn())
+	idle.health.SetServingStatus(pb.Kv_ServiceDesc.ServiceName, healthpb.HealthCheckResponse_NOT_SERVING)
+	must(t, connect(t, idle.address+","+serving.address, WithoutRouting()).client.Ping(t.Context()))
+	equal(t, "only the node that serves was asked for its ring", serving.wasProbed(1) && !idle.wasProbed(1), true)
+
+	closed := serve(t, inTurn(), grpc.UnaryInterceptor(
+		func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+			if _, isRing := request.(*pb.RingRequest); isRing {
+				return nil, refuse(ctx, refusal(ErrUnauthenticated))
+			}
+			return next(ctx, request)
+		}))
+	matches(t, connect(t, closed.address).client.Ping(t.Context()), ErrUnauthenticated)
 }

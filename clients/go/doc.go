@@ -22,6 +22,11 @@
 // The client learns in the background which nodes own which keys, and sends each request to an
 // owner or to the leader. Where it cannot reach them, it uses the addresses that it was given.
 //
+// # Watching and testing
+//
+// [Bucket.Watch] yields the state of a key whenever it changes, and maps, counters and sets have a
+// Watch too. The package [driftkv.io/driftkv/driftkvtest] gives each test a bucket on a real node.
+//
 // # Keys
 //
 // Keys and names are strings, and may hold any bytes. The name of a bucket must be UTF-8, and not empty.

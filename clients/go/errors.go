@@ -115,7 +115,9 @@ type Error struct {
 	transport codes.Code
 	// wasUnsent says that no connection could be opened for the attempt.
 	wasUnsent bool
-	cause     error
+	// silence is set if the time of the attempt ran out.
+	silence silence
+	cause   error
 }
 
 // Error says what failed, and whether the write may have been applied.
@@ -156,6 +158,17 @@ func (e *Error) isRetriable() bool {
 	return false
 }
 
+// isAnswer reports whether the error came from the other end of the connection.
+func (e *Error) isAnswer() bool {
+	return e.Code != ErrNoAnswer || e.transport == codes.Unimplemented
+}
+
+// hasExpired reports whether the time of the attempt ran out before an answer came.
+func (e *Error) hasExpired() bool {
+	// The server watches our deadline too, and cancels the call if its timer comes first.
+	return e.transport == codes.DeadlineExceeded || e.transport == codes.Canceled
+}
+
 // SiblingsError says that one value was asked for, but concurrent writes have left several.
 type SiblingsError struct {
 	Key string
@@ -166,7 +179,8 @@ type SiblingsError struct {
 // Error says how to get one value again.
 func (e *SiblingsError) Error() string {
 	return fmt.Sprintf("driftkv: the key %q has %d siblings; give WithMerge to Get, GetMany or Items, "+
-		"merge them for good with Update and WithMerge, or read them all with Siblings", e.Key, len(e.Values))
+		"merge them for good with Update and WithMerge, or read them all with Siblings; "+
+		"if the newest value should win, declare the bucket with conflicts: LastWriteWins", e.Key, len(e.Values))
 }
 
 func invalid(format string, args ...any) *Error {

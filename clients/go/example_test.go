@@ -93,3 +93,14 @@ func ExampleMap_Apply() {
 		fmt.Println(counts["pears"])
 	}
 }
+
+func ExampleBucket_Watch() {
+	for flags, err := range bucket.Watch(ctx, "flags") {
+		if err != nil {
+			log.Fatal(err)
+		}
+		for _, sibling := range flags.Values {
+			fmt.Printf("%s\n", sibling.Value)
+		}
+	}
+}

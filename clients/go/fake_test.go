@@ -12,6 +12,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	healthserver "google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -32,6 +34,7 @@ type fake struct {
 	pb.UnimplementedKvServer
 	address string
 	server  *grpc.Server
+	health  *healthserver.Server
 	answer  answer
 
 	mutex sync.Mutex
@@ -52,6 +55,9 @@ func serve(t testing.TB, answer answer, options ...grpc.ServerOption) *fake {
 	must(t, err)
 	f := &fake{address: listener.Addr().String(), server: grpc.NewServer(options...), answer: answer}
 	pb.RegisterKvServer(f.server, f)
+	f.health = healthserver.NewServer()
+	f.health.SetServingStatus(pb.Kv_ServiceDesc.ServiceName, healthpb.HealthCheckResponse_SERVING)
+	healthpb.RegisterHealthServer(f.server, f.health)
 	go f.server.Serve(listener)
 	t.Cleanup(f.server.Stop)
 	return f
@@ -109,14 +115,18 @@ func sent[Request proto.Message](f *fake) (requests []Request) {
 	return requests
 }
 
+func refuse(ctx context.Context, failure *pb.Error) error {
+	details, _ := proto.Marshal(failure)
+	grpc.SetTrailer(ctx, metadata.Pairs("driftkv-error-bin", string(details)))
+	return status.Error(codes.Unknown, "see the trailer")
+}
+
 func reply[Reply any](ctx context.Context, f *fake, request proto.Message) (*Reply, error) {
 	switch decided := f.decide(ctx, request, false).(type) {
 	case nil:
 		return new(Reply), nil
 	case *pb.Error:
-		details, _ := proto.Marshal(decided)
-		grpc.SetTrailer(ctx, metadata.Pairs("driftkv-error-bin", string(details)))
-		return nil, status.Error(codes.Unknown, "see the trailer")
+		return nil, refuse(ctx, decided)
 	case error:
 		return nil, decided
 	default:
@@ -144,6 +154,14 @@ func (f *fake) Update(ctx context.Context, r *pb.UpdateRequest) (*pb.MapReply, e
 	return reply[pb.MapReply](ctx, f, r)
 }
 
+func (f *fake) GetMap(ctx context.Context, r *pb.GetRequest) (*pb.MapReply, error) {
+	return reply[pb.MapReply](ctx, f, r)
+}
+
+func (f *fake) Watch(ctx context.Context, r *pb.WatchRequest) (*pb.WatchReply, error) {
+	return reply[pb.WatchReply](ctx, f, r)
+}
+
 func (f *fake) GetRing(context.Context, *pb.RingRequest) (*pb.RingReply, error) {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
@@ -161,8 +179,13 @@ func (f *fake) Session(stream grpc.BidiStreamingServer[pb.SessionRequest, pb.Ses
 		}
 		var request proto.Message = message.GetPut()
 		reply := &pb.SessionReply{Id: message.Id, Reply: &pb.SessionReply_Put{Put: &pb.PutReply{}}}
-		if message.GetGet() != nil {
-			request, reply.Reply = message.GetGet(), &pb.SessionReply_Get{Get: &pb.GetReply{}}
+		switch asked := message.Request.(type) {
+		case *pb.SessionRequest_Get:
+			request, reply.Reply = asked.Get, &pb.SessionReply_Get{Get: &pb.GetReply{}}
+		case *pb.SessionRequest_Delete:
+			request = asked.Delete
+		case *pb.SessionRequest_Update:
+			request, reply.Reply = asked.Update, &pb.SessionReply_Map{Map: &pb.MapReply{}}
 		}
 		switch decided := f.decide(stream.Context(), request, true).(type) {
 		case error:

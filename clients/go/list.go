@@ -21,9 +21,17 @@ type Item struct {
 // The keys are not sorted, and a listing is no snapshot. Pages are fetched as the loop needs them,
 // and a prefix does not make that faster. An error is the last thing that the loop gets.
 func (b *Bucket) Keys(ctx context.Context, prefix string, options ...Option) iter.Seq2[string, error] {
-	s := b.settings.with(options)
+	return keysOf(b.list(ctx, prefix, listing{hasValueKeys: true}, b.settings.with(options)))
+}
+
+// Maps is like [Bucket.Keys], but iterates over the keys of the maps, counters and sets.
+func (b *Bucket) Maps(ctx context.Context, prefix string, options ...Option) iter.Seq2[string, error] {
+	return keysOf(b.list(ctx, prefix, listing{hasMapKeys: true}, b.settings.with(options)))
+}
+
+func keysOf(all iter.Seq2[*pb.ListedKey, error]) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		for listed, err := range b.list(ctx, prefix, false, s) {
+		for listed, err := range all {
 			if !yield(string(listed.GetKey()), err) {
 				return
 			}
@@ -37,7 +45,7 @@ func (b *Bucket) Keys(ctx context.Context, prefix string, options ...Option) ite
 func (b *Bucket) Items(ctx context.Context, prefix string, options ...Option) iter.Seq2[Item, error] {
 	s := b.settings.with(options)
 	return func(yield func(Item, error) bool) {
-		for listed, err := range b.list(ctx, prefix, true, s) {
+		for listed, err := range b.list(ctx, prefix, listing{hasValueKeys: true, hasValues: true}, s) {
 			item := Item{Key: string(listed.GetKey())}
 			if err == nil {
 				item.Value, err = only(item.Key, listed.Values, s)
@@ -49,16 +57,19 @@ func (b *Bucket) Items(ctx context.Context, prefix string, options ...Option) it
 	}
 }
 
-func (b *Bucket) list(ctx context.Context, prefix string, withValues bool, s *settings) iter.Seq2[*pb.ListedKey, error] {
+// listing says what a listing yields.
+type listing struct{ hasValueKeys, hasMapKeys, hasValues bool }
+
+func (b *Bucket) list(ctx context.Context, prefix string, l listing, s *settings) iter.Seq2[*pb.ListedKey, error] {
 	return func(yield func(*pb.ListedKey, error) bool) {
 		var token []byte
 		for {
 			call := call{target: target{bucket: b.name, key: prefix}, settings: s, deadline: deadline(ctx, s)}
 			page, err := retry(ctx, b.client, call, func(ctx context.Context, a attempt) (*pb.ListReply, *Error) {
 				// Without WithMaps, a node refuses to list the values of a bucket that has a map.
-				return unary(ctx, a, a.node.kv.List, &pb.ListRequest{
+				return unary(ctx, a, a.conn.kv.List, &pb.ListRequest{
 					Bucket: b.name, Prefix: []byte(prefix), PageToken: token,
-					R: uint32(s.r), WithValues: withValues, WithMaps: withValues,
+					R: uint32(s.r), WithValues: l.hasValues, WithMaps: l.hasValues || l.hasMapKeys,
 				})
 			})
 			if err != nil {
@@ -66,8 +77,9 @@ func (b *Bucket) list(ctx context.Context, prefix string, withValues bool, s *se
 				return
 			}
 			for _, listed := range page.Keys {
+				isWanted := (listed.IsMap && l.hasMapKeys) || (!listed.IsMap && l.hasValueKeys)
 				// A node that does not know the field prefix returns all keys.
-				if !listed.IsMap && strings.HasPrefix(string(listed.Key), prefix) && !yield(listed, nil) {
+				if isWanted && strings.HasPrefix(string(listed.Key), prefix) && !yield(listed, nil) {
 					return
 				}
 			}

@@ -1,25 +1,29 @@
-// This file reads and writes many keys in one call. Each key is routed and repeated like a single
-// request, but travels in a Session.
+// This file reads, writes and deletes many keys in one call. Each key is routed and repeated like a
+// single request, but travels in a Session.
 
 package driftkv
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
+
+	"google.golang.org/protobuf/proto"
 
 	pb "driftkv.io/driftkv/driftkvv1"
 )
 
-// inFlightMax is how many keys of one call are worked on at a time.
-const inFlightMax = 256
+const (
+	// replyBytesFirst is the size that is assumed for the reply to a get before the first one.
+	replyBytesFirst = 16 << 10
+	// clearKeysMax is how many listed keys Clear deletes at a time.
+	clearKeysMax = 1000
+)
 
-// KeysError says which keys of [Bucket.GetMany] or [Bucket.PutMany] have failed. All others have
-// succeeded. [errors.Is] and [errors.As] look at the errors of all keys.
+// KeysError says which keys of [Bucket.GetMany], [Bucket.PutMany] or [Bucket.DeleteMany] have failed.
+// All others have succeeded. [errors.Is] and [errors.As] look at the errors of all keys.
 type KeysError struct {
 	// Failed has the error that a single call would have returned, for each key that failed.
 	Failed map[string]error
@@ -49,8 +53,14 @@ func (b *Bucket) GetMany(ctx context.Context, keys []string, options ...Option) 
 	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
 	s := b.settings.with(options)
 	replies := make([]*pb.GetReply, len(keys))
-	failures := b.each(ctx, keys, s, func(index int, call call, via *sessions) (err error) {
-		replies[index], err = b.read(ctx, call, via)
+	var expected atomic.Int64
+	expected.Store(replyBytesFirst)
+	size := func(index int) int { return len(keys[index]) + int(expected.Load()) }
+	failures := b.each(ctx, keys, s, size, func(index int, call call) (err error) {
+		if replies[index], err = b.read(ctx, call); err == nil {
+			// A few small replies do not prove that the large ones are over.
+			expected.Store(max(int64(proto.Size(replies[index])), expected.Load()*7/8))
+		}
 		return err
 	})
 	found := make(map[string][]byte, len(keys))
@@ -71,43 +81,62 @@ func (b *Bucket) GetMany(ctx context.Context, keys []string, options ...Option) 
 // written all the same, and the error is a [*KeysError].
 func (b *Bucket) PutMany(ctx context.Context, values map[string][]byte, options ...Option) error {
 	keys := slices.Collect(maps.Keys(values))
-	failures := b.each(ctx, keys, b.settings.with(options), func(index int, call call, via *sessions) error {
-		return b.put(ctx, call, values[keys[index]], write{intent: pb.Intent_INTENT_OVERWRITE_ALL}, via)
+	size := func(index int) int { return len(keys[index]) + len(values[keys[index]]) }
+	failures := b.each(ctx, keys, b.settings.with(options), size, func(index int, call call) error {
+		return b.put(ctx, call, values[keys[index]], write{intent: pb.Intent_INTENT_OVERWRITE_ALL})
 	})
 	return keysError(keys, failures)
 }
 
-// each calls work for all keys, and returns the error of each. The time of a key begins with its turn,
-// so a call may have any number of them. But if no key succeeds for a whole timeout, those that
-// still wait are given up.
-func (b *Bucket) each(ctx context.Context, keys []string, s *settings, work func(int, call, *sessions) error) []error {
-	via := newSessions(ctx)
-	defer via.close()
-	failures := make([]error, len(keys))
-	var turns, successes atomic.Int64
-	var hopeless atomic.Pointer[Error]
-	var workers sync.WaitGroup
-	for range min(len(keys), inFlightMax) {
-		workers.Go(func() {
-			for index := int(turns.Add(1) - 1); index < len(keys); index = int(turns.Add(1) - 1) {
-				if other := hopeless.Load(); other != nil {
-					unsent := *other
-					unsent.MaybeApplied = false
-					failures[index] = &unsent
-					continue
-				}
-				before := successes.Load()
-				failures[index] = work(index, b.call(ctx, keys[index], s), via)
-				if failure, ok := errors.AsType[*Error](failures[index]); !ok {
-					successes.Add(1)
-				} else if failure.cause != nil && successes.Load() == before {
-					hopeless.Store(failure)
-				}
+// DeleteMany is a [Bucket.Delete] of each key, and fails as [Bucket.PutMany] does.
+func (b *Bucket) DeleteMany(ctx context.Context, keys []string, options ...Option) error {
+	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
+	return keysError(keys, b.deleteEach(ctx, keys, b.settings.with(options), func(int) bool { return false }))
+}
+
+// Clear deletes the values, maps, counters and sets whose keys begin with prefix, and returns their
+// number. The empty prefix empties the bucket.
+//
+// Clear lists the keys, so it is not atomic, and what is written meanwhile may stay. After an error
+// it returns how many it has deleted, and may be repeated.
+func (b *Bucket) Clear(ctx context.Context, prefix string, options ...Option) (int, error) {
+	s, count := b.settings.with(options), 0
+	var keys []string
+	var isMap []bool
+	flush := func() error {
+		failures := b.deleteEach(ctx, keys, s, func(index int) bool { return isMap[index] })
+		for _, failure := range failures {
+			if failure == nil {
+				count++
 			}
-		})
+		}
+		err := keysError(keys, failures)
+		keys, isMap = nil, nil
+		return err
 	}
-	workers.Wait()
-	return failures
+	for listed, err := range b.list(ctx, prefix, listing{hasValueKeys: true, hasMapKeys: true}, s) {
+		if err != nil {
+			return count, err
+		}
+		if keys, isMap = append(keys, string(listed.Key)), append(isMap, listed.IsMap); len(keys) == clearKeysMax {
+			if err := flush(); err != nil {
+				return count, err
+			}
+		}
+	}
+	err := flush()
+	return count, err
+}
+
+func (b *Bucket) deleteEach(ctx context.Context, keys []string, s *settings, isMap func(index int) bool) []error {
+	size := func(index int) int { return len(keys[index]) }
+	return b.each(ctx, keys, s, size, func(index int, call call) error {
+		if isMap(index) {
+			_, err := b.updateMap(ctx, call, nil, true)
+			return err
+		}
+		return b.delete(ctx, call, write{intent: pb.Intent_INTENT_OVERWRITE_ALL})
+	})
 }
 
 // keysError returns nil if no key has failed.

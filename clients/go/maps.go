@@ -4,8 +4,10 @@ package driftkv
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"slices"
+	"time"
 
 	pb "driftkv.io/driftkv/driftkvv1"
 )
@@ -26,6 +28,12 @@ type Entries struct {
 	Counts map[string]int64
 }
 
+// Expiries says when the [Entries] of the same names expire. The zero time means never.
+type Expiries struct {
+	Fields map[string]time.Time
+	Counts map[string]time.Time
+}
+
 // Changes are the changes that [Map.Apply] makes together. A name may occur in only one of the three.
 type Changes struct {
 	// Put replaces fields.
@@ -43,14 +51,25 @@ func (b *Bucket) Map(key string, options ...Option) *Map {
 
 // Get returns the fields and counters. A map that does not exist has none.
 func (m *Map) Get(ctx context.Context) (Entries, error) {
-	call := m.call(ctx)
-	reply, err := retry(ctx, m.bucket.client, call, func(ctx context.Context, a attempt) (*pb.MapReply, *Error) {
-		return unary(ctx, a, a.node.kv.GetMap, call.getRequest(a))
-	})
+	reply, err := m.read(ctx)
 	if err != nil {
 		return Entries{}, err
 	}
 	return entriesOf(reply), nil
+}
+
+// GetWithExpiries is like [Map.Get], and also returns when the entries expire.
+func (m *Map) GetWithExpiries(ctx context.Context) (Entries, Expiries, error) {
+	reply, err := m.read(ctx)
+	if err != nil {
+		return Entries{}, Expiries{}, err
+	}
+	return entriesOf(reply), expiriesOf(reply), nil
+}
+
+// Watch yields what [Map.Get] returns, at once and after each change. See [Bucket.Watch].
+func (m *Map) Watch(ctx context.Context) iter.Seq2[Entries, error] {
+	return watchMap(ctx, m, func(entries Entries) Entries { return entries })
 }
 
 // Add adds amount, which may be negative, to the counter name, and returns its count. Without a
@@ -58,6 +77,14 @@ func (m *Map) Get(ctx context.Context) (Entries, error) {
 func (m *Map) Add(ctx context.Context, name string, amount int64) (int64, error) {
 	counts, err := m.Apply(ctx, Changes{Add: map[string]int64{name: amount}})
 	return counts[name], err
+}
+
+// AddWithExpiry is like [Map.Add], and also returns when the counter expires, or the zero time if it
+// never does. A rate limiter can send that as Retry-After.
+func (m *Map) AddWithExpiry(ctx context.Context, name string, amount int64) (int64, time.Time, error) {
+	change := &pb.Change{Name: []byte(name), What: &pb.Change_Add{Add: amount}}
+	reply, err := m.update(ctx, []*pb.Change{change}, false)
+	return entriesOf(reply).Counts[name], expiriesOf(reply).Counts[name], err
 }
 
 // Put replaces the field name. Of two concurrent puts, the newer one shows.
@@ -107,23 +134,39 @@ func (m *Map) call(ctx context.Context) call {
 	return call
 }
 
+func (m *Map) read(ctx context.Context) (*pb.MapReply, error) {
+	call := m.call(ctx)
+	return retry(ctx, m.bucket.client, call, func(ctx context.Context, a attempt) (*pb.MapReply, *Error) {
+		return unary(ctx, a, a.conn.kv.GetMap, call.getRequest(a))
+	})
+}
+
 func (m *Map) update(ctx context.Context, changes []*pb.Change, isClear bool) (*pb.MapReply, error) {
-	call, id := m.call(ctx), newRequestID()
-	call.target.isWrite = true
+	return m.bucket.updateMap(ctx, m.call(ctx), changes, isClear)
+}
+
+func (b *Bucket) updateMap(ctx context.Context, call call, changes []*pb.Change, isClear bool) (*pb.MapReply, error) {
+	call.target.isMap, call.target.isWrite = true, true
+	id := newRequestID()
 	for _, change := range changes {
 		call.payloadBytes += len(change.Name) + len(change.GetPut())
 	}
-	return retry(ctx, m.bucket.client, call, func(ctx context.Context, a attempt) (*pb.MapReply, *Error) {
-		return unary(ctx, a, a.node.kv.Update, &pb.UpdateRequest{
-			Bucket: m.bucket.name, Key: []byte(m.key), Changes: changes, Clear: isClear,
-			TtlMs: m.settings.ttlMs(), RequestId: id, IsRetry: a.isRetry, Options: a.options(m.settings),
-		})
+	return retry(ctx, b.client, call, func(ctx context.Context, a attempt) (*pb.MapReply, *Error) {
+		request := &pb.UpdateRequest{
+			Bucket: b.name, Key: []byte(call.target.key), Changes: changes, Clear: isClear,
+			TtlMs: call.settings.ttlMs(), RequestId: id, IsRetry: a.isRetry, Options: a.options(call.settings),
+		}
+		if !call.isInSession() {
+			return unary(ctx, a, a.conn.kv.Update, request)
+		}
+		message := &pb.SessionRequest{Request: &pb.SessionRequest_Update{Update: request}}
+		return inSession(ctx, call.turn.batch, a, message, (*pb.SessionReply).GetMap)
 	})
 }
 
 func entriesOf(reply *pb.MapReply) Entries {
 	entries := Entries{Fields: map[string][]byte{}, Counts: map[string]int64{}}
-	for _, entry := range reply.Entries {
+	for _, entry := range reply.GetEntries() {
 		switch what := entry.What.(type) {
 		case *pb.Entry_Value:
 			entries.Fields[string(entry.Name)] = present(what.Value)
@@ -132,6 +175,19 @@ func entriesOf(reply *pb.MapReply) Entries {
 		}
 	}
 	return entries
+}
+
+func expiriesOf(reply *pb.MapReply) Expiries {
+	expiries := Expiries{Fields: map[string]time.Time{}, Counts: map[string]time.Time{}}
+	for _, entry := range reply.GetEntries() {
+		switch entry.What.(type) {
+		case *pb.Entry_Value:
+			expiries.Fields[string(entry.Name)] = expiry(entry.ExpiresAtMs)
+		case *pb.Entry_Count:
+			expiries.Counts[string(entry.Name)] = expiry(entry.ExpiresAtMs)
+		}
+	}
+	return expiries
 }
 
 // Counter is the handle of a lone counter, which is the one with the empty name in a [Map].
@@ -147,11 +203,31 @@ func (c *Counter) Add(ctx context.Context, amount int64) (int64, error) {
 	return c.of.Add(ctx, "", amount)
 }
 
+// AddWithExpiry also returns when the counter expires, as [Map.AddWithExpiry] does.
+func (c *Counter) AddWithExpiry(ctx context.Context, amount int64) (int64, time.Time, error) {
+	return c.of.AddWithExpiry(ctx, "", amount)
+}
+
 // Get returns the count, which is zero if the counter does not exist.
 func (c *Counter) Get(ctx context.Context) (int64, error) {
 	entries, err := c.of.Get(ctx)
 	return entries.Counts[""], err
 }
+
+// GetWithExpiry also returns when the counter expires. That is the zero time if it never does, or does
+// not exist.
+func (c *Counter) GetWithExpiry(ctx context.Context) (int64, time.Time, error) {
+	entries, expiries, err := c.of.GetWithExpiries(ctx)
+	return entries.Counts[""], expiries.Counts[""], err
+}
+
+// Watch yields the count, at once and after each change. See [Bucket.Watch].
+func (c *Counter) Watch(ctx context.Context) iter.Seq2[int64, error] {
+	return watchMap(ctx, c.of, func(entries Entries) int64 { return entries.Counts[""] })
+}
+
+// Clear removes the counter, and all other names of its map.
+func (c *Counter) Clear(ctx context.Context) error { return c.of.Clear(ctx) }
 
 // Set is the handle of a set, whose members are the names of the fields of a [Map].
 type Set struct{ of *Map }
@@ -179,5 +255,21 @@ func (s *Set) Remove(ctx context.Context, members ...string) error {
 // Members returns the members, sorted.
 func (s *Set) Members(ctx context.Context) ([]string, error) {
 	entries, err := s.of.Get(ctx)
-	return slices.Sorted(maps.Keys(entries.Fields)), err
+	return membersOf(entries), err
 }
+
+// MembersWithExpiries returns when each member expires. The zero time means never.
+func (s *Set) MembersWithExpiries(ctx context.Context) (map[string]time.Time, error) {
+	_, expiries, err := s.of.GetWithExpiries(ctx)
+	return expiries.Fields, err
+}
+
+// Watch yields the sorted members, at once and after each change. See [Bucket.Watch].
+func (s *Set) Watch(ctx context.Context) iter.Seq2[[]string, error] {
+	return watchMap(ctx, s.of, membersOf)
+}
+
+// Clear removes all members, as [Map.Clear] does.
+func (s *Set) Clear(ctx context.Context) error { return s.of.Clear(ctx) }
+
+func membersOf(entries Entries) []string { return slices.Sorted(maps.Keys(entries.Fields)) }

@@ -1,68 +1,26 @@
-// This file has the connection to one address, and one attempt of a unary call on it.
+// This file decides whether a failed attempt is held against its node, which all calls then avoid.
+// A caller who gave the node too little time proves nothing, so the client asks the node itself.
 
 package driftkv
 
 import (
 	"context"
-	"math"
-	"net/url"
 	"sync/atomic"
 	"time"
-
-	"go.opentelemetry.io/otel/trace"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	grpccredentials "google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
-
-	pb "driftkv.io/driftkv/driftkvv1"
 )
 
-const (
-	windowBytes    = 8 << 20
-	connectTimeout = 2 * time.Second
-)
+// fairTimeMax is enough time for a healthy node, however long the timeout of the client is.
+const fairTimeMax = time.Second
 
-// node is the connection to one address. It opens when it is first used, and again after a loss.
+// node is an address that requests are routed to.
 type node struct {
-	address string
-	conn    *grpc.ClientConn
-	kv      pb.KvClient
+	*connection
 	// hasFailed is set by an attempt that fails because of the node, and cleared by one that succeeds.
 	hasFailed atomic.Bool
-	// alarm tells the goroutine that watches this node of a failure. Given addresses have none.
+	// isProbed is true while a probe decides whether the node has failed.
+	isProbed atomic.Bool
+	// alarm tells the goroutine that tracks this node of a failure. Given addresses have none.
 	alarm atomic.Pointer[context.CancelFunc]
-}
-
-func dial(address string, from *credentials) (*node, error) {
-	security := insecure.NewCredentials()
-	if from != nil {
-		security = followingTLS{grpccredentials.NewTLS(nil), from}
-	}
-	// With this scheme, the name is looked up anew for each connection.
-	target := url.URL{Scheme: "passthrough", Path: "/" + address}
-	conn, err := grpc.NewClient(target.String(),
-		grpc.WithTransportCredentials(security),
-		grpc.WithNoProxy(),
-		// A retry of gRPC could not say is_retry.
-		grpc.WithDisableRetry(),
-		grpc.WithIdleTimeout(0),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: pauseMax},
-			MinConnectTimeout: connectTimeout,
-		}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true}),
-		grpc.WithStaticStreamWindowSize(windowBytes),
-		grpc.WithStaticConnWindowSize(windowBytes),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
-	)
-	if err != nil {
-		return nil, invalid("cannot use the address %q: %v", address, err)
-	}
-	return &node{address: address, conn: conn, kv: pb.NewKvClient(conn)}, nil
 }
 
 func (n *node) failed() {
@@ -78,62 +36,58 @@ func (n *node) answered() {
 	}
 }
 
-func (n *node) close() {
-	// The only error says that the connection is closed already.
-	_ = n.conn.Close()
+// judge acts on the failure of an attempt at n, which was told that it has so much time.
+func (c *Client) judge(n *node, failure *Error, given time.Duration, hasOthers bool) {
+	switch failure.Code {
+	case ErrOverloaded, ErrDiskFull, ErrTooOld, ErrUnauthenticated:
+		// The node works, and other requests would gain nothing by avoiding it.
+	case ErrDeadlineExceeded:
+		if c.isFair(given) {
+			c.router.failed(n)
+		}
+	default:
+		if failure.hasExpired() {
+			c.judgeSilence(n, failure, hasOthers)
+			return
+		}
+		c.router.failed(n)
+		if failure.wasUnsent {
+			n.redialIfStuck()
+		}
+	}
 }
 
-// attempt says where one attempt of a request goes, and what it tells the node about itself.
-type attempt struct {
-	node               *node
-	token, traceparent string
-	isRetry            bool
-	timeoutMs          uint32
+func (c *Client) judgeSilence(n *node, failure *Error, hasOthers bool) {
+	silence := failure.silence
+	isFair := c.isFair(silence.length)
+	if isFair {
+		c.router.failed(n)
+	}
+	if !silence.isTotal {
+		return
+	}
+	// Without others, the next attempt has no better chance than a new connection.
+	if isFair || (!hasOthers && silence.length >= attemptShort) {
+		n.redial(silence.since, !failure.wasUnsent)
+	} else if n.isProbed.CompareAndSwap(false, true) {
+		// If all callers were in a hurry, a silent node would otherwise be used until the keepalive ends.
+		c.router.goroutines.start(func() { c.probe(n) })
+	}
 }
 
-func (a attempt) options(s *settings) *pb.Options {
-	return &pb.Options{R: uint32(s.r), W: uint32(s.w), TimeoutMs: a.timeoutMs}
+// probe gives n a fair time to answer.
+func (c *Client) probe(n *node) {
+	defer n.isProbed.Store(false)
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(c.life, c.fairTime())
+	defer cancel()
+	if !n.probe(ctx)() && n.isQuietSince(began.Add(c.fairTime()/2)) && c.life.Err() == nil {
+		c.router.failed(n)
+		n.redial(began, true)
+	}
 }
 
-// outgoing returns ctx with our metadata alone. What the caller's context has is meant for other services.
-func (a attempt) outgoing(ctx context.Context) context.Context {
-	var md metadata.MD
-	if a.token != "" || a.traceparent != "" {
-		md = metadata.MD{}
-	}
-	if a.token != "" {
-		md["authorization"] = []string{"Bearer " + a.token}
-	}
-	if a.traceparent != "" {
-		md["traceparent"] = []string{a.traceparent}
-	}
-	return metadata.NewOutgoingContext(ctx, md)
-}
+func (c *Client) fairTime() time.Duration { return min(fairTimeMax, c.defaults.timeout/2) }
 
-// unary makes one attempt with a method of the node's stub.
-func unary[Request, Reply any](
-	ctx context.Context, a attempt, method func(context.Context, Request, ...grpc.CallOption) (Reply, error), request Request,
-) (Reply, *Error) {
-	var seen struct {
-		trailer metadata.MD
-		peer    peer.Peer
-	}
-	reply, err := method(a.outgoing(ctx), request, grpc.Trailer(&seen.trailer), grpc.Peer(&seen.peer))
-	if err != nil {
-		// gRPC names a peer only if the call got a stream, and nothing is sent without one.
-		return reply, fromStatus(a.node.address, err, seen.trailer, seen.peer.Addr != nil)
-	}
-	return reply, nil
-}
-
-// traceparent returns the W3C name of the span that a call is part of, or nothing.
-func traceparent(ctx context.Context, s *settings) string {
-	if s.traceparent != "" {
-		return s.traceparent
-	}
-	span := trace.SpanContextFromContext(ctx)
-	if !span.IsValid() {
-		return ""
-	}
-	return "00-" + span.TraceID().String() + "-" + span.SpanID().String() + "-" + span.TraceFlags().String()
-}
+// isFair allows for the moment that passes between the start of a call and its first attempt.
+func (c *Client) isFair(given time.Duration) bool { return given >= c.fairTime()*19/20 }

@@ -40,6 +40,7 @@ type config struct {
 	zone       string
 	isUnrouted bool
 	defaults   settings
+	dialer     dialer
 }
 
 type clientOption func(*config)
@@ -95,7 +96,8 @@ func WithReadMode(mode ReadMode) Option {
 }
 
 // WithTimeout sets how long a call may take with all its attempts. In a listing it holds for each
-// page, and in a call with many keys for each key. An earlier deadline of the context comes first.
+// page, and in a watch for the first state. In a call with many keys it holds for each key, and does not
+// run while the replies to others arrive. An earlier deadline of the context comes first.
 func WithTimeout(timeout time.Duration) Option {
 	return func(s *settings) { s.timeout = timeout }
 }

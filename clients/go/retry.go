@@ -27,6 +27,8 @@ const (
 	attemptLeast = 5 * time.Millisecond
 	// requestBytesMax is more than any node takes.
 	requestBytesMax = 64 << 20
+	// uploadBytesLeast is the size from which a request may take long to send.
+	uploadBytesLeast = 64 << 10
 )
 
 // call is one request with all its attempts.
@@ -35,7 +37,10 @@ type call struct {
 	settings *settings
 	deadline time.Time
 	// payloadBytes is the size of what a write stores.
-	payloadBytes int
+	payloadBytes  int
+	needsNoBucket bool
+	// turn is nil unless the request is part of a batch.
+	turn *turn
 }
 
 // retry makes the attempts of a call with send. Its errors are of the type *Error.
@@ -50,20 +55,26 @@ func retry[Reply any](
 	a := attempt{traceparent: traceparent(ctx, call.settings)}
 	var reported *Error
 	for left := time.Until(call.deadline); left > 0 && c.interruption(ctx) == nil; left = time.Until(call.deadline) {
-		// Order: a node that is found between the two questions must not be missed by both.
-		isDiscovering := c.router.isDiscovering()
-		var hasOthers bool
-		a.node, hasOthers = route.next()
+		n, isHalved := route.next()
+		a = a.on(n.connection)
 		wait := left
-		if hasOthers || isDiscovering {
-			wait = min(left, max(left/2, attemptShort))
+		if isHalved {
+			wait = half(left)
 		}
 		a.token, a.timeoutMs = c.credentials.token(), nodeTimeoutMs(wait)
-		limited, cancel := context.WithTimeout(ctx, wait)
-		reply, failure := send(limited, a)
-		cancel()
+		w := allowance{most: wait, ifSilent: half(left), isUpload: call.bytes() >= uploadBytesLeast}
+		if call.turn != nil {
+			// The node keeps to its timeout, so only the link can need more.
+			w.most, w.progress = left, call.turn.batch.progressOf(a)
+			w.isUpload = w.isUpload && !call.turn.isLinkFast
+		}
+		began := time.Now()
+		reply, failure := try(ctx, a, w, send)
+		if call.turn != nil {
+			call.deadline = within(ctx, call.deadline.Add(call.turn.ended(w, began, failure)))
+		}
 		if failure == nil {
-			c.router.answered(a.node, reply)
+			c.router.answered(n, reply)
 			return reply, nil
 		}
 
@@ -73,17 +84,16 @@ func retry[Reply any](
 			isFinal = false
 		} else if failure.transport == codes.Unimplemented {
 			// During an upgrade, another node may know the call.
-			isFinal = !hasOthers || route.hasAskedAll
+			isFinal = !route.hasOthers || route.hasAskedAll
 		}
-		if reported == nil || reported.Code == ErrNoAnswer || failure.Code != ErrNoAnswer {
-			reported = failure
-		}
+		reported = worthReporting(reported, failure)
 		reported.MaybeApplied = a.isRetry
 		if isFinal {
 			return none, reported
 		}
 		if ctx.Err() != context.Canceled {
 			route.failed(failure)
+			c.judge(n, failure, wait, route.hasOthers)
 		}
 		if !c.pause(ctx, jittered(pauseFirst, pauseMax, route.failures), call.deadline) {
 			break
@@ -96,9 +106,26 @@ func retry[Reply any](
 	return none, failure
 }
 
+// worthReporting returns the latest failure, unless only the earlier one, which may be nil, is from a node.
+func worthReporting(earlier, latest *Error) *Error {
+	if earlier == nil || earlier.Code == ErrNoAnswer || latest.Code != ErrNoAnswer {
+		return latest
+	}
+	return earlier
+}
+
+// half returns the part of the time left that an attempt gets if there may be another.
+func half(left time.Duration) time.Duration {
+	return min(left, max(left/2, attemptShort))
+}
+
 // deadline returns when a call that begins now must end.
 func deadline(ctx context.Context, s *settings) time.Time {
-	own := time.Now().Add(s.timeout)
+	return within(ctx, time.Now().Add(s.timeout))
+}
+
+// within returns own, or the deadline of ctx if that is earlier.
+func within(ctx context.Context, own time.Time) time.Time {
 	if theirs, ok := ctx.Deadline(); ok && theirs.Before(own) {
 		return theirs
 	}
@@ -106,7 +133,7 @@ func deadline(ctx context.Context, s *settings) time.Time {
 }
 
 func (c call) check() error {
-	if c.target.bucket == "" {
+	if c.target.bucket == "" && !c.needsNoBucket {
 		return invalid(`the name of the bucket is empty; name one, such as "default"`)
 	}
 	if !utf8.ValidString(c.target.bucket) {
@@ -171,10 +198,17 @@ type route struct {
 	// asked has the addresses that have failed since the route last began anew.
 	asked       []string
 	hasAskedAll bool
+	// hasOthers says whether there was a choice when current was chosen.
+	hasOthers bool
+	// hasMetSilence makes later attempts tell the node how little time they have. Its own account of
+	// what was missing then arrives before they end.
+	hasMetSilence bool
 }
 
-// next returns the node to ask now, and whether there are others.
+// next returns the node to ask now, and whether half of the time should be saved for another attempt.
 func (r *route) next() (*node, bool) {
+	// Order: a node that is found between the two questions must not be missed by both.
+	isDiscovering := r.router.isDiscovering()
 	var room [candidatesEnough]*node
 	candidates := r.router.candidates(room[:0], r.target)
 	if !r.isStay {
@@ -184,22 +218,16 @@ func (r *route) next() (*node, bool) {
 		}
 		r.current = candidates[index]
 	}
-	return r.current, len(candidates) > 1 || candidates[0].address != r.current.address
+	r.hasOthers = len(candidates) > 1 || candidates[0].address != r.current.address
+	return r.current, r.hasOthers || isDiscovering || r.hasMetSilence
 }
 
 func (r *route) failed(failure *Error) {
 	r.failures++
 	r.asked = append(r.asked, r.current.address)
-	// The server watches our deadline too, and cancels the call if its timer comes first.
-	hasExpired := failure.transport == codes.DeadlineExceeded || failure.transport == codes.Canceled
-	isSilent := hasExpired || failure.Code == ErrDeadlineExceeded
+	isSilent := failure.hasExpired() || failure.Code == ErrDeadlineExceeded
 	r.isStay = r.failures == 1 && !isSilent && !failure.wasUnsent
-	switch failure.Code {
-	case ErrOverloaded, ErrDiskFull, ErrTooOld, ErrUnauthenticated:
-		// The node works, and other requests would gain nothing by avoiding it.
-	default:
-		r.router.failed(r.current)
-	}
+	r.hasMetSilence = r.hasMetSilence || (failure.silence.isTotal && !failure.wasUnsent)
 }
 
 // jittered returns the pause after so many failures. Its longest length doubles from first to

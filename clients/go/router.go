@@ -8,7 +8,6 @@ package driftkv
 import (
 	"context"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,16 +31,16 @@ const (
 )
 
 type router struct {
-	given       []*node
-	zone        string
-	credentials *credentials
+	given  []*node
+	zone   string
+	dialer dialer
 	// ring is nil until a node has sent one.
 	ring atomic.Pointer[ring]
 	// expectsRing is false without routing, and with nodes that have no ring to give.
 	expectsRing atomic.Bool
 	// stale asks for a new ring. It carries a node that is known to have one, or nil.
 	stale      chan *node
-	goroutines sync.WaitGroup
+	goroutines group
 }
 
 // member is a node of the ring, at its own address.
@@ -56,15 +55,15 @@ type member struct {
 
 type identity struct{ clusterID, name, address string }
 
-func newRouter(addresses []string, zone string, from *credentials) (*router, error) {
-	r := &router{zone: zone, credentials: from, stale: make(chan *node, 1)}
+func newRouter(addresses []string, zone string, dialer dialer) (*router, error) {
+	r := &router{zone: zone, dialer: dialer, stale: make(chan *node, 1)}
 	for _, address := range addresses {
-		n, err := dial(address, from)
+		conn, err := dialer.dial(address)
 		if err != nil {
 			r.close()
 			return nil, err
 		}
-		r.given = append(r.given, n)
+		r.given = append(r.given, &node{connection: conn})
 	}
 	return r, nil
 }
@@ -72,7 +71,7 @@ func newRouter(addresses []string, zone string, from *credentials) (*router, err
 // start begins to follow the ring, until life ends.
 func (r *router) start(life context.Context) {
 	r.expectsRing.Store(true)
-	r.goroutines.Go(func() { r.follow(life) })
+	r.goroutines.start(func() { r.follow(life) })
 }
 
 // close waits for the goroutines, so their life must have ended.
@@ -80,7 +79,7 @@ func (r *router) close() {
 	for _, n := range r.given {
 		n.close()
 	}
-	r.goroutines.Wait()
+	r.goroutines.close()
 }
 
 // candidates appends the nodes that a request may go to, the best one first. There is at least one.
@@ -196,7 +195,7 @@ func (r *router) fetch(life context.Context, hint *node) (failure *Error) {
 func (r *router) ask(ctx context.Context, n *node) (*pb.RingReply, *Error) {
 	ctx, cancel := context.WithTimeout(ctx, ringTimeout)
 	defer cancel()
-	return unary(ctx, attempt{node: n, token: r.credentials.token()}, n.kv.GetRing, &pb.RingRequest{})
+	return unary(ctx, attempt{conn: n.connection, token: r.dialer.credentials.token()}, n.kv.GetRing, &pb.RingRequest{})
 }
 
 // adopt replaces the ring. The members that stay keep their connections.
@@ -226,13 +225,13 @@ func (r *router) meet(life context.Context, id identity) *member {
 	m := &member{identity: id, forget: forget}
 	if isAddress(id.address) {
 		m.awaitsProbe.Store(true)
-		r.goroutines.Go(func() { r.watch(life, membership, m) })
+		r.goroutines.start(func() { r.track(life, membership, m) })
 	}
 	return m
 }
 
-// watch makes m usable whenever it has answered at its address, until its membership ends.
-func (r *router) watch(life, membership context.Context, m *member) {
+// track makes m usable whenever it has answered at its address, until its membership ends.
+func (r *router) track(life, membership context.Context, m *member) {
 	failures, pauseMost := 0, askRarely
 	defer m.awaitsProbe.Store(false)
 	pause := func() bool {
@@ -241,10 +240,11 @@ func (r *router) watch(life, membership context.Context, m *member) {
 		return sleep(membership, jittered(askFirst, pauseMost, failures))
 	}
 	for {
-		n, err := dial(m.address, r.credentials)
+		conn, err := r.dialer.dial(m.address)
 		if err != nil {
 			return
 		}
+		n := &node{connection: conn}
 		var drain time.Duration
 		for r.isAt(membership, m, n) {
 			began := time.Now()
@@ -257,20 +257,27 @@ func (r *router) watch(life, membership context.Context, m *member) {
 			pause()
 		}
 		// An open connection would dial a dead address again and again.
-		r.goroutines.Go(func() {
-			sleep(life, drain)
+		if !r.goroutines.start(func() { sleep(life, drain); n.close() }) {
 			n.close()
-		})
+		}
 		if !pause() {
 			return
 		}
 	}
 }
 
-// isAt reports whether m answers on n.
+// isAt reports whether m answers on n. It waits for a connection that is slow to open.
 func (r *router) isAt(ctx context.Context, m *member, n *node) bool {
-	reply, failure := r.ask(ctx, n)
-	return failure == nil && string(reply.ClusterId) == m.clusterID && reply.AnsweredBy == m.name
+	for began := time.Now(); ctx.Err() == nil && time.Since(began) < connectTimeout; {
+		reply, failure := r.ask(ctx, n)
+		if failure == nil || !failure.wasUnsent || !failure.hasExpired() {
+			return failure == nil && string(reply.ClusterId) == m.clusterID && reply.AnsweredBy == m.name
+		}
+		// Requests no longer save time for this node. Its pod may have a new address by now.
+		m.awaitsProbe.Store(false)
+		n.redialer.refresh()
+	}
+	return false
 }
 
 // use offers n to requests until one of them fails or the connection is lost.
@@ -282,15 +289,6 @@ func (m *member) use(ctx context.Context, n *node) {
 	n.answered()
 	m.usable.Store(n)
 	m.awaitsProbe.Store(false)
-	n.conn.WaitForStateChange(ctx, connectivity.Ready)
+	n.channel.WaitForStateChange(ctx, connectivity.Ready)
 	m.usable.Store(nil)
-}
-
-// sleep waits, and reports whether ctx has lasted.
-func sleep(ctx context.Context, length time.Duration) bool {
-	select {
-	case <-time.After(length):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -20,21 +20,14 @@ import (
 // stream for all keys.
 const inSessionBytesMax = 1 << 20
 
-// sessions opens a session to each node when it is first needed, and again after it has ended.
-type sessions struct {
-	ctx        context.Context
-	cancel     context.CancelFunc
-	goroutines sync.WaitGroup
-
-	mutex sync.Mutex
-	open  map[sessionKey]*session
-}
-
-// sessionKey has the token, so that a new token gets a new session.
+// sessionKey gives a new token a new session, and a connection that has replaced a silent one too.
 type sessionKey struct {
-	node  *node
-	token string
+	conn       *connection
+	generation int64
+	token      string
 }
+
+func (a attempt) sessionKey() sessionKey { return sessionKey{a.conn, a.generation, a.token} }
 
 type session struct {
 	// requests has no buffer, so a request that the writer has not taken was certainly not sent.
@@ -49,28 +42,17 @@ type session struct {
 	waiting map[uint64]chan *pb.SessionReply
 }
 
-func newSessions(ctx context.Context) *sessions {
-	ctx, cancel := context.WithCancel(ctx)
-	return &sessions{ctx: ctx, cancel: cancel, open: map[sessionKey]*session{}}
-}
-
-// takes reports whether a call should travel in a session. all may be nil.
-func (all *sessions) takes(call call) bool {
-	return all != nil && call.bytes() <= inSessionBytesMax
-}
-
-// close ends all sessions. Nothing reads the caller's values afterwards.
-func (all *sessions) close() {
-	all.cancel()
-	all.goroutines.Wait()
+// isInSession reports whether the call should travel in a session.
+func (c call) isInSession() bool {
+	return c.turn != nil && c.bytes() <= inSessionBytesMax
 }
 
 // inSession makes one attempt. pick returns the kind of reply that belongs to the request.
 func inSession[Reply any](
-	ctx context.Context, all *sessions, a attempt, request *pb.SessionRequest, pick func(*pb.SessionReply) *Reply,
+	ctx context.Context, b *batch, a attempt, request *pb.SessionRequest, pick func(*pb.SessionReply) *Reply,
 ) (*Reply, *Error) {
 	request.Traceparent = a.traceparent
-	reply, failure := all.to(a).exchange(ctx, a.node.address, request)
+	reply, failure := b.session(a).exchange(ctx, a.conn.address, request)
 	switch {
 	case failure != nil:
 		return nil, failure
@@ -82,11 +64,12 @@ func inSession[Reply any](
 	return pick(reply), nil
 }
 
-func (all *sessions) to(a attempt) *session {
-	all.mutex.Lock()
-	defer all.mutex.Unlock()
-	key := sessionKey{a.node, a.token}
-	if s := all.open[key]; s != nil {
+// session opens a session when it is first needed, and again after it has ended.
+func (b *batch) session(a attempt) *session {
+	b.mutex.Lock()
+	defer b.mutex.Unlock()
+	key := a.sessionKey()
+	if s := b.sessions[key]; s != nil {
 		return s
 	}
 	s := &session{
@@ -94,17 +77,17 @@ func (all *sessions) to(a attempt) *session {
 		ended:    make(chan struct{}),
 		waiting:  map[uint64]chan *pb.SessionReply{},
 	}
-	all.open[key] = s
-	all.goroutines.Go(func() {
-		stream, err := a.node.kv.Session(a.outgoing(all.ctx))
+	b.sessions[key] = s
+	b.goroutines.Go(func() {
+		stream, err := a.conn.kv.Session(a.outgoing(b.ctx))
 		if err == nil {
-			all.goroutines.Go(func() { s.write(stream) })
-			err = s.read(stream)
+			b.goroutines.Go(func() { s.write(stream) })
+			err = s.read(stream, a.conn)
 			s.trailer = stream.Trailer()
 		}
-		all.mutex.Lock()
-		delete(all.open, key)
-		all.mutex.Unlock()
+		b.mutex.Lock()
+		delete(b.sessions, key)
+		b.mutex.Unlock()
 		s.err = err
 		close(s.ended)
 	})
@@ -167,7 +150,7 @@ func (s *session) write(stream grpc.BidiStreamingClient[pb.SessionRequest, pb.Se
 }
 
 // read hands out replies, and returns why the stream has ended.
-func (s *session) read(stream grpc.BidiStreamingClient[pb.SessionRequest, pb.SessionReply]) error {
+func (s *session) read(stream grpc.BidiStreamingClient[pb.SessionRequest, pb.SessionReply], conn *connection) error {
 	for {
 		reply, err := stream.Recv()
 		if err == io.EOF {
@@ -176,6 +159,7 @@ func (s *session) read(stream grpc.BidiStreamingClient[pb.SessionRequest, pb.Ses
 		if err != nil {
 			return err
 		}
+		conn.heard.setNow()
 		if answer := s.leave(reply.Id); answer != nil {
 			answer <- reply
 		}

@@ -67,11 +67,11 @@ func (b *Bucket) readNewest(ctx context.Context, call call) (*pb.GetReply, error
 		linearizable := call
 		linearizable.target.mode = Linearizable
 		// The address may lead to a new cluster by now, which has no leader and refuses this mode.
-		if reply, err := b.read(ctx, linearizable, nil); !errors.Is(err, ErrInvalidArgument) {
+		if reply, err := b.read(ctx, linearizable); !errors.Is(err, ErrInvalidArgument) {
 			return reply, err
 		}
 	}
-	reply, err := b.read(ctx, call, nil)
+	reply, err := b.read(ctx, call)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (b *Bucket) readNewest(ctx context.Context, call call) (*pb.GetReply, error
 		return reply, nil
 	}
 	call.target.mode = Linearizable
-	return b.read(ctx, call, nil)
+	return b.read(ctx, call)
 }
 
 // merged returns the one value of what was read, or nil if there is none.
@@ -105,7 +105,7 @@ func (b *Bucket) replace(ctx context.Context, call call, read *pb.GetReply, valu
 	case !isAbsent && !call.settings.hasTTL:
 		w.keptExpiryMs = new(latestExpiryMs(read.Siblings))
 	}
-	return b.put(ctx, call, value, w, nil)
+	return b.put(ctx, call, value, w)
 }
 
 // latestExpiryMs returns zero if one of the siblings never expires.

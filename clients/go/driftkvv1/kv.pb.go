@@ -245,6 +245,178 @@ func (ErrorCode) EnumDescriptor() ([]byte, []int) {
 	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{2}
 }
 
+type WatchRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What is read, and how. Its timeout limits each read, and not the wait.
+	Get   *GetRequest `protobuf:"bytes,1,opt,name=get,proto3" json:"get,omitempty"`
+	IsMap bool        `protobuf:"varint,2,opt,name=is_map,json=isMap,proto3" json:"is_map,omitempty"`
+	// The bookmark of the last reply of any node, or the context of a get or put. Empty: the call answers at once.
+	Since []byte `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
+	// How long to wait for a change. 0: 30 s. The wait ends sooner if it is longer than five minutes, or than the
+	// deadline of the call allows.
+	WaitMs        uint32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchRequest) Reset() {
+	*x = WatchRequest{}
+	mi := &file_driftkv_v1_kv_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchRequest) ProtoMessage() {}
+
+func (x *WatchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_driftkv_v1_kv_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
+func (*WatchRequest) Descriptor() ([]byte, []int) {
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *WatchRequest) GetGet() *GetRequest {
+	if x != nil {
+		return x.Get
+	}
+	return nil
+}
+
+func (x *WatchRequest) GetIsMap() bool {
+	if x != nil {
+		return x.IsMap
+	}
+	return false
+}
+
+func (x *WatchRequest) GetSince() []byte {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *WatchRequest) GetWaitMs() uint32 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+type WatchReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The last read, also if it has shown nothing new.
+	//
+	// Types that are valid to be assigned to Read:
+	//
+	//	*WatchReply_Get
+	//	*WatchReply_Map
+	Read          isWatchReply_Read `protobuf_oneof:"read"`
+	IsChanged     bool              `protobuf:"varint,3,opt,name=is_changed,json=isChanged,proto3" json:"is_changed,omitempty"` // false: the time is up, and the key shows the same values with the same expiries
+	Bookmark      []byte            `protobuf:"bytes,4,opt,name=bookmark,proto3" json:"bookmark,omitempty"`                     // opaque; the `since` of the next call
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchReply) Reset() {
+	*x = WatchReply{}
+	mi := &file_driftkv_v1_kv_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchReply) ProtoMessage() {}
+
+func (x *WatchReply) ProtoReflect() protoreflect.Message {
+	mi := &file_driftkv_v1_kv_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
+func (*WatchReply) Descriptor() ([]byte, []int) {
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *WatchReply) GetRead() isWatchReply_Read {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+func (x *WatchReply) GetGet() *GetReply {
+	if x != nil {
+		if x, ok := x.Read.(*WatchReply_Get); ok {
+			return x.Get
+		}
+	}
+	return nil
+}
+
+func (x *WatchReply) GetMap() *MapReply {
+	if x != nil {
+		if x, ok := x.Read.(*WatchReply_Map); ok {
+			return x.Map
+		}
+	}
+	return nil
+}
+
+func (x *WatchReply) GetIsChanged() bool {
+	if x != nil {
+		return x.IsChanged
+	}
+	return false
+}
+
+func (x *WatchReply) GetBookmark() []byte {
+	if x != nil {
+		return x.Bookmark
+	}
+	return nil
+}
+
+type isWatchReply_Read interface {
+	isWatchReply_Read()
+}
+
+type WatchReply_Get struct {
+	Get *GetReply `protobuf:"bytes,1,opt,name=get,proto3,oneof"`
+}
+
+type WatchReply_Map struct {
+	Map *MapReply `protobuf:"bytes,2,opt,name=map,proto3,oneof"`
+}
+
+func (*WatchReply_Get) isWatchReply_Read() {}
+
+func (*WatchReply_Map) isWatchReply_Read() {}
+
 type RingRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -253,7 +425,7 @@ type RingRequest struct {
 
 func (x *RingRequest) Reset() {
 	*x = RingRequest{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[0]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -265,7 +437,7 @@ func (x *RingRequest) String() string {
 func (*RingRequest) ProtoMessage() {}
 
 func (x *RingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[0]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -278,7 +450,7 @@ func (x *RingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingRequest.ProtoReflect.Descriptor instead.
 func (*RingRequest) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{0}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{2}
 }
 
 // The position of a key is the MD5 of the length of the bucket (4 bytes, big-endian), the bucket, the length of the
@@ -302,7 +474,7 @@ type RingReply struct {
 
 func (x *RingReply) Reset() {
 	*x = RingReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[1]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -314,7 +486,7 @@ func (x *RingReply) String() string {
 func (*RingReply) ProtoMessage() {}
 
 func (x *RingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[1]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -327,7 +499,7 @@ func (x *RingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingReply.ProtoReflect.Descriptor instead.
 func (*RingReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{1}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RingReply) GetVersion() uint64 {
@@ -406,7 +578,7 @@ type RingNode struct {
 
 func (x *RingNode) Reset() {
 	*x = RingNode{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[2]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -418,7 +590,7 @@ func (x *RingNode) String() string {
 func (*RingNode) ProtoMessage() {}
 
 func (x *RingNode) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[2]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -431,7 +603,7 @@ func (x *RingNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingNode.ProtoReflect.Descriptor instead.
 func (*RingNode) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{2}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RingNode) GetName() string {
@@ -480,7 +652,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[3]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -492,7 +664,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[3]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -505,7 +677,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{3}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListRequest) GetBucket() string {
@@ -588,7 +760,7 @@ type ListReply struct {
 
 func (x *ListReply) Reset() {
 	*x = ListReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[4]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +772,7 @@ func (x *ListReply) String() string {
 func (*ListReply) ProtoMessage() {}
 
 func (x *ListReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[4]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +785,7 @@ func (x *ListReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReply.ProtoReflect.Descriptor instead.
 func (*ListReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{4}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListReply) GetKeys() []*ListedKey {
@@ -644,7 +816,7 @@ type ListedKey struct {
 
 func (x *ListedKey) Reset() {
 	*x = ListedKey{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[5]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +828,7 @@ func (x *ListedKey) String() string {
 func (*ListedKey) ProtoMessage() {}
 
 func (x *ListedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[5]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +841,7 @@ func (x *ListedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKey.ProtoReflect.Descriptor instead.
 func (*ListedKey) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{5}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListedKey) GetBucket() string {
@@ -727,7 +899,7 @@ type Options struct {
 
 func (x *Options) Reset() {
 	*x = Options{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[6]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -739,7 +911,7 @@ func (x *Options) String() string {
 func (*Options) ProtoMessage() {}
 
 func (x *Options) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[6]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -752,7 +924,7 @@ func (x *Options) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Options.ProtoReflect.Descriptor instead.
 func (*Options) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{6}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Options) GetR() uint32 {
@@ -794,7 +966,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[7]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -806,7 +978,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[7]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -819,7 +991,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{7}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetRequest) GetBucket() string {
@@ -875,7 +1047,7 @@ type Sibling struct {
 
 func (x *Sibling) Reset() {
 	*x = Sibling{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[8]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +1059,7 @@ func (x *Sibling) String() string {
 func (*Sibling) ProtoMessage() {}
 
 func (x *Sibling) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[8]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +1072,7 @@ func (x *Sibling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sibling.ProtoReflect.Descriptor instead.
 func (*Sibling) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{8}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Sibling) GetValue() []byte {
@@ -940,7 +1112,7 @@ type GetReply struct {
 
 func (x *GetReply) Reset() {
 	*x = GetReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[9]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +1124,7 @@ func (x *GetReply) String() string {
 func (*GetReply) ProtoMessage() {}
 
 func (x *GetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[9]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +1137,7 @@ func (x *GetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetReply.ProtoReflect.Descriptor instead.
 func (*GetReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{9}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetReply) GetSiblings() []*Sibling {
@@ -1025,7 +1197,7 @@ type Answerer struct {
 
 func (x *Answerer) Reset() {
 	*x = Answerer{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[10]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1037,7 +1209,7 @@ func (x *Answerer) String() string {
 func (*Answerer) ProtoMessage() {}
 
 func (x *Answerer) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[10]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1050,7 +1222,7 @@ func (x *Answerer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answerer.ProtoReflect.Descriptor instead.
 func (*Answerer) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{10}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Answerer) GetNode() string {
@@ -1106,7 +1278,7 @@ type Achieved struct {
 
 func (x *Achieved) Reset() {
 	*x = Achieved{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[11]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1290,7 @@ func (x *Achieved) String() string {
 func (*Achieved) ProtoMessage() {}
 
 func (x *Achieved) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[11]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1303,7 @@ func (x *Achieved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Achieved.ProtoReflect.Descriptor instead.
 func (*Achieved) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{11}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Achieved) GetPrimaries() uint32 {
@@ -1199,7 +1371,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[12]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1383,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[12]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1396,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{12}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PutRequest) GetBucket() string {
@@ -1314,7 +1486,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[13]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1326,7 +1498,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[13]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1339,7 +1511,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{13}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteRequest) GetBucket() string {
@@ -1409,7 +1581,7 @@ type PutReply struct {
 
 func (x *PutReply) Reset() {
 	*x = PutReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[14]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1593,7 @@ func (x *PutReply) String() string {
 func (*PutReply) ProtoMessage() {}
 
 func (x *PutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[14]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1606,7 @@ func (x *PutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReply.ProtoReflect.Descriptor instead.
 func (*PutReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{14}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PutReply) GetContext() []byte {
@@ -1511,7 +1683,7 @@ type UpdateRequest struct {
 
 func (x *UpdateRequest) Reset() {
 	*x = UpdateRequest{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[15]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +1695,7 @@ func (x *UpdateRequest) String() string {
 func (*UpdateRequest) ProtoMessage() {}
 
 func (x *UpdateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[15]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +1708,7 @@ func (x *UpdateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRequest.ProtoReflect.Descriptor instead.
 func (*UpdateRequest) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{15}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UpdateRequest) GetBucket() string {
@@ -1612,7 +1784,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[16]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1796,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[16]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1809,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{16}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Change) GetName() []byte {
@@ -1734,7 +1906,7 @@ type Imported struct {
 
 func (x *Imported) Reset() {
 	*x = Imported{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[17]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +1918,7 @@ func (x *Imported) String() string {
 func (*Imported) ProtoMessage() {}
 
 func (x *Imported) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[17]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +1931,7 @@ func (x *Imported) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Imported.ProtoReflect.Descriptor instead.
 func (*Imported) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{17}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Imported) GetWhat() isImported_What {
@@ -1826,7 +1998,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +2010,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +2023,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{18}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Entry) GetName() []byte {
@@ -1926,7 +2098,7 @@ type MapReply struct {
 
 func (x *MapReply) Reset() {
 	*x = MapReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2110,7 @@ func (x *MapReply) String() string {
 func (*MapReply) ProtoMessage() {}
 
 func (x *MapReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2123,7 @@ func (x *MapReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapReply.ProtoReflect.Descriptor instead.
 func (*MapReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{19}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MapReply) GetEntries() []*Entry {
@@ -2025,7 +2197,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2037,7 +2209,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2050,7 +2222,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{20}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SessionRequest) GetId() uint64 {
@@ -2176,7 +2348,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2188,7 +2360,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2201,7 +2373,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{21}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SessionReply) GetId() uint64 {
@@ -2299,7 +2471,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2311,7 +2483,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2324,7 +2496,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{22}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Error) GetCode() ErrorCode {
@@ -2381,7 +2553,20 @@ var File_driftkv_v1_kv_proto protoreflect.FileDescriptor
 const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"\x13driftkv/v1/kv.proto\x12\n" +
-	"driftkv.v1\"\r\n" +
+	"driftkv.v1\"~\n" +
+	"\fWatchRequest\x12(\n" +
+	"\x03get\x18\x01 \x01(\v2\x16.driftkv.v1.GetRequestR\x03get\x12\x15\n" +
+	"\x06is_map\x18\x02 \x01(\bR\x05isMap\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\fR\x05since\x12\x17\n" +
+	"\await_ms\x18\x04 \x01(\rR\x06waitMs\"\xa3\x01\n" +
+	"\n" +
+	"WatchReply\x12(\n" +
+	"\x03get\x18\x01 \x01(\v2\x14.driftkv.v1.GetReplyH\x00R\x03get\x12(\n" +
+	"\x03map\x18\x02 \x01(\v2\x14.driftkv.v1.MapReplyH\x00R\x03map\x12\x1d\n" +
+	"\n" +
+	"is_changed\x18\x03 \x01(\bR\tisChanged\x12\x1a\n" +
+	"\bbookmark\x18\x04 \x01(\fR\bbookmarkB\x06\n" +
+	"\x04read\"\r\n" +
 	"\vRingRequest\"\xb8\x02\n" +
 	"\tRingReply\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x1d\n" +
@@ -2595,7 +2780,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x13ERROR_CODE_CONFLICT\x10\x0f\x12\x16\n" +
 	"\x12ERROR_CODE_TOO_OLD\x10\x10\x12\x1e\n" +
 	"\x1aERROR_CODE_UNAUTHENTICATED\x10\x11\x12 \n" +
-	"\x1cERROR_CODE_PERMISSION_DENIED\x10\x122\xd4\x03\n" +
+	"\x1cERROR_CODE_PERMISSION_DENIED\x10\x122\x8f\x04\n" +
 	"\x02Kv\x123\n" +
 	"\x03Get\x12\x16.driftkv.v1.GetRequest\x1a\x14.driftkv.v1.GetReply\x123\n" +
 	"\x03Put\x12\x16.driftkv.v1.PutRequest\x1a\x14.driftkv.v1.PutReply\x129\n" +
@@ -2604,7 +2789,8 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x04List\x12\x17.driftkv.v1.ListRequest\x1a\x15.driftkv.v1.ListReply\x129\n" +
 	"\x06Update\x12\x19.driftkv.v1.UpdateRequest\x1a\x14.driftkv.v1.MapReply\x126\n" +
 	"\x06GetMap\x12\x16.driftkv.v1.GetRequest\x1a\x14.driftkv.v1.MapReply\x129\n" +
-	"\aGetRing\x12\x17.driftkv.v1.RingRequest\x1a\x15.driftkv.v1.RingReplyB\x1eZ\x1cdriftkv.io/driftkv/driftkvv1b\x06proto3"
+	"\aGetRing\x12\x17.driftkv.v1.RingRequest\x1a\x15.driftkv.v1.RingReply\x129\n" +
+	"\x05Watch\x12\x18.driftkv.v1.WatchRequest\x1a\x16.driftkv.v1.WatchReplyB\x1eZ\x1cdriftkv.io/driftkv/driftkvv1b\x06proto3"
 
 var (
 	file_driftkv_v1_kv_proto_rawDescOnce sync.Once
@@ -2619,87 +2805,94 @@ func file_driftkv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_driftkv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_driftkv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_driftkv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_driftkv_v1_kv_proto_goTypes = []any{
 	(ReadMode)(0),          // 0: driftkv.v1.ReadMode
 	(Intent)(0),            // 1: driftkv.v1.Intent
 	(ErrorCode)(0),         // 2: driftkv.v1.ErrorCode
-	(*RingRequest)(nil),    // 3: driftkv.v1.RingRequest
-	(*RingReply)(nil),      // 4: driftkv.v1.RingReply
-	(*RingNode)(nil),       // 5: driftkv.v1.RingNode
-	(*ListRequest)(nil),    // 6: driftkv.v1.ListRequest
-	(*ListReply)(nil),      // 7: driftkv.v1.ListReply
-	(*ListedKey)(nil),      // 8: driftkv.v1.ListedKey
-	(*Options)(nil),        // 9: driftkv.v1.Options
-	(*GetRequest)(nil),     // 10: driftkv.v1.GetRequest
-	(*Sibling)(nil),        // 11: driftkv.v1.Sibling
-	(*GetReply)(nil),       // 12: driftkv.v1.GetReply
-	(*Answerer)(nil),       // 13: driftkv.v1.Answerer
-	(*Achieved)(nil),       // 14: driftkv.v1.Achieved
-	(*PutRequest)(nil),     // 15: driftkv.v1.PutRequest
-	(*DeleteRequest)(nil),  // 16: driftkv.v1.DeleteRequest
-	(*PutReply)(nil),       // 17: driftkv.v1.PutReply
-	(*UpdateRequest)(nil),  // 18: driftkv.v1.UpdateRequest
-	(*Change)(nil),         // 19: driftkv.v1.Change
-	(*Imported)(nil),       // 20: driftkv.v1.Imported
-	(*Entry)(nil),          // 21: driftkv.v1.Entry
-	(*MapReply)(nil),       // 22: driftkv.v1.MapReply
-	(*SessionRequest)(nil), // 23: driftkv.v1.SessionRequest
-	(*SessionReply)(nil),   // 24: driftkv.v1.SessionReply
-	(*Error)(nil),          // 25: driftkv.v1.Error
+	(*WatchRequest)(nil),   // 3: driftkv.v1.WatchRequest
+	(*WatchReply)(nil),     // 4: driftkv.v1.WatchReply
+	(*RingRequest)(nil),    // 5: driftkv.v1.RingRequest
+	(*RingReply)(nil),      // 6: driftkv.v1.RingReply
+	(*RingNode)(nil),       // 7: driftkv.v1.RingNode
+	(*ListRequest)(nil),    // 8: driftkv.v1.ListRequest
+	(*ListReply)(nil),      // 9: driftkv.v1.ListReply
+	(*ListedKey)(nil),      // 10: driftkv.v1.ListedKey
+	(*Options)(nil),        // 11: driftkv.v1.Options
+	(*GetRequest)(nil),     // 12: driftkv.v1.GetRequest
+	(*Sibling)(nil),        // 13: driftkv.v1.Sibling
+	(*GetReply)(nil),       // 14: driftkv.v1.GetReply
+	(*Answerer)(nil),       // 15: driftkv.v1.Answerer
+	(*Achieved)(nil),       // 16: driftkv.v1.Achieved
+	(*PutRequest)(nil),     // 17: driftkv.v1.PutRequest
+	(*DeleteRequest)(nil),  // 18: driftkv.v1.DeleteRequest
+	(*PutReply)(nil),       // 19: driftkv.v1.PutReply
+	(*UpdateRequest)(nil),  // 20: driftkv.v1.UpdateRequest
+	(*Change)(nil),         // 21: driftkv.v1.Change
+	(*Imported)(nil),       // 22: driftkv.v1.Imported
+	(*Entry)(nil),          // 23: driftkv.v1.Entry
+	(*MapReply)(nil),       // 24: driftkv.v1.MapReply
+	(*SessionRequest)(nil), // 25: driftkv.v1.SessionRequest
+	(*SessionReply)(nil),   // 26: driftkv.v1.SessionReply
+	(*Error)(nil),          // 27: driftkv.v1.Error
 }
 var file_driftkv_v1_kv_proto_depIdxs = []int32{
-	5,  // 0: driftkv.v1.RingReply.nodes:type_name -> driftkv.v1.RingNode
-	8,  // 1: driftkv.v1.ListReply.keys:type_name -> driftkv.v1.ListedKey
-	21, // 2: driftkv.v1.ListedKey.entries:type_name -> driftkv.v1.Entry
-	0,  // 3: driftkv.v1.GetRequest.mode:type_name -> driftkv.v1.ReadMode
-	9,  // 4: driftkv.v1.GetRequest.options:type_name -> driftkv.v1.Options
-	11, // 5: driftkv.v1.GetReply.siblings:type_name -> driftkv.v1.Sibling
-	14, // 6: driftkv.v1.GetReply.achieved:type_name -> driftkv.v1.Achieved
-	13, // 7: driftkv.v1.GetReply.by:type_name -> driftkv.v1.Answerer
-	1,  // 8: driftkv.v1.PutRequest.intent:type_name -> driftkv.v1.Intent
-	9,  // 9: driftkv.v1.PutRequest.options:type_name -> driftkv.v1.Options
-	1,  // 10: driftkv.v1.DeleteRequest.intent:type_name -> driftkv.v1.Intent
-	9,  // 11: driftkv.v1.DeleteRequest.options:type_name -> driftkv.v1.Options
-	14, // 12: driftkv.v1.PutReply.achieved:type_name -> driftkv.v1.Achieved
-	13, // 13: driftkv.v1.PutReply.by:type_name -> driftkv.v1.Answerer
-	19, // 14: driftkv.v1.UpdateRequest.changes:type_name -> driftkv.v1.Change
-	9,  // 15: driftkv.v1.UpdateRequest.options:type_name -> driftkv.v1.Options
-	20, // 16: driftkv.v1.Change.imported:type_name -> driftkv.v1.Imported
-	21, // 17: driftkv.v1.MapReply.entries:type_name -> driftkv.v1.Entry
-	14, // 18: driftkv.v1.MapReply.achieved:type_name -> driftkv.v1.Achieved
-	13, // 19: driftkv.v1.MapReply.by:type_name -> driftkv.v1.Answerer
-	10, // 20: driftkv.v1.SessionRequest.get:type_name -> driftkv.v1.GetRequest
-	15, // 21: driftkv.v1.SessionRequest.put:type_name -> driftkv.v1.PutRequest
-	16, // 22: driftkv.v1.SessionRequest.delete:type_name -> driftkv.v1.DeleteRequest
-	18, // 23: driftkv.v1.SessionRequest.update:type_name -> driftkv.v1.UpdateRequest
-	10, // 24: driftkv.v1.SessionRequest.get_map:type_name -> driftkv.v1.GetRequest
-	12, // 25: driftkv.v1.SessionReply.get:type_name -> driftkv.v1.GetReply
-	17, // 26: driftkv.v1.SessionReply.put:type_name -> driftkv.v1.PutReply
-	25, // 27: driftkv.v1.SessionReply.error:type_name -> driftkv.v1.Error
-	22, // 28: driftkv.v1.SessionReply.map:type_name -> driftkv.v1.MapReply
-	2,  // 29: driftkv.v1.Error.code:type_name -> driftkv.v1.ErrorCode
-	10, // 30: driftkv.v1.Kv.Get:input_type -> driftkv.v1.GetRequest
-	15, // 31: driftkv.v1.Kv.Put:input_type -> driftkv.v1.PutRequest
-	16, // 32: driftkv.v1.Kv.Delete:input_type -> driftkv.v1.DeleteRequest
-	23, // 33: driftkv.v1.Kv.Session:input_type -> driftkv.v1.SessionRequest
-	6,  // 34: driftkv.v1.Kv.List:input_type -> driftkv.v1.ListRequest
-	18, // 35: driftkv.v1.Kv.Update:input_type -> driftkv.v1.UpdateRequest
-	10, // 36: driftkv.v1.Kv.GetMap:input_type -> driftkv.v1.GetRequest
-	3,  // 37: driftkv.v1.Kv.GetRing:input_type -> driftkv.v1.RingRequest
-	12, // 38: driftkv.v1.Kv.Get:output_type -> driftkv.v1.GetReply
-	17, // 39: driftkv.v1.Kv.Put:output_type -> driftkv.v1.PutReply
-	17, // 40: driftkv.v1.Kv.Delete:output_type -> driftkv.v1.PutReply
-	24, // 41: driftkv.v1.Kv.Session:output_type -> driftkv.v1.SessionReply
-	7,  // 42: driftkv.v1.Kv.List:output_type -> driftkv.v1.ListReply
-	22, // 43: driftkv.v1.Kv.Update:output_type -> driftkv.v1.MapReply
-	22, // 44: driftkv.v1.Kv.GetMap:output_type -> driftkv.v1.MapReply
-	4,  // 45: driftkv.v1.Kv.GetRing:output_type -> driftkv.v1.RingReply
-	38, // [38:46] is the sub-list for method output_type
-	30, // [30:38] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	12, // 0: driftkv.v1.WatchRequest.get:type_name -> driftkv.v1.GetRequest
+	14, // 1: driftkv.v1.WatchReply.get:type_name -> driftkv.v1.GetReply
+	24, // 2: driftkv.v1.WatchReply.map:type_name -> driftkv.v1.MapReply
+	7,  // 3: driftkv.v1.RingReply.nodes:type_name -> driftkv.v1.RingNode
+	10, // 4: driftkv.v1.ListReply.keys:type_name -> driftkv.v1.ListedKey
+	23, // 5: driftkv.v1.ListedKey.entries:type_name -> driftkv.v1.Entry
+	0,  // 6: driftkv.v1.GetRequest.mode:type_name -> driftkv.v1.ReadMode
+	11, // 7: driftkv.v1.GetRequest.options:type_name -> driftkv.v1.Options
+	13, // 8: driftkv.v1.GetReply.siblings:type_name -> driftkv.v1.Sibling
+	16, // 9: driftkv.v1.GetReply.achieved:type_name -> driftkv.v1.Achieved
+	15, // 10: driftkv.v1.GetReply.by:type_name -> driftkv.v1.Answerer
+	1,  // 11: driftkv.v1.PutRequest.intent:type_name -> driftkv.v1.Intent
+	11, // 12: driftkv.v1.PutRequest.options:type_name -> driftkv.v1.Options
+	1,  // 13: driftkv.v1.DeleteRequest.intent:type_name -> driftkv.v1.Intent
+	11, // 14: driftkv.v1.DeleteRequest.options:type_name -> driftkv.v1.Options
+	16, // 15: driftkv.v1.PutReply.achieved:type_name -> driftkv.v1.Achieved
+	15, // 16: driftkv.v1.PutReply.by:type_name -> driftkv.v1.Answerer
+	21, // 17: driftkv.v1.UpdateRequest.changes:type_name -> driftkv.v1.Change
+	11, // 18: driftkv.v1.UpdateRequest.options:type_name -> driftkv.v1.Options
+	22, // 19: driftkv.v1.Change.imported:type_name -> driftkv.v1.Imported
+	23, // 20: driftkv.v1.MapReply.entries:type_name -> driftkv.v1.Entry
+	16, // 21: driftkv.v1.MapReply.achieved:type_name -> driftkv.v1.Achieved
+	15, // 22: driftkv.v1.MapReply.by:type_name -> driftkv.v1.Answerer
+	12, // 23: driftkv.v1.SessionRequest.get:type_name -> driftkv.v1.GetRequest
+	17, // 24: driftkv.v1.SessionRequest.put:type_name -> driftkv.v1.PutRequest
+	18, // 25: driftkv.v1.SessionRequest.delete:type_name -> driftkv.v1.DeleteRequest
+	20, // 26: driftkv.v1.SessionRequest.update:type_name -> driftkv.v1.UpdateRequest
+	12, // 27: driftkv.v1.SessionRequest.get_map:type_name -> driftkv.v1.GetRequest
+	14, // 28: driftkv.v1.SessionReply.get:type_name -> driftkv.v1.GetReply
+	19, // 29: driftkv.v1.SessionReply.put:type_name -> driftkv.v1.PutReply
+	27, // 30: driftkv.v1.SessionReply.error:type_name -> driftkv.v1.Error
+	24, // 31: driftkv.v1.SessionReply.map:type_name -> driftkv.v1.MapReply
+	2,  // 32: driftkv.v1.Error.code:type_name -> driftkv.v1.ErrorCode
+	12, // 33: driftkv.v1.Kv.Get:input_type -> driftkv.v1.GetRequest
+	17, // 34: driftkv.v1.Kv.Put:input_type -> driftkv.v1.PutRequest
+	18, // 35: driftkv.v1.Kv.Delete:input_type -> driftkv.v1.DeleteRequest
+	25, // 36: driftkv.v1.Kv.Session:input_type -> driftkv.v1.SessionRequest
+	8,  // 37: driftkv.v1.Kv.List:input_type -> driftkv.v1.ListRequest
+	20, // 38: driftkv.v1.Kv.Update:input_type -> driftkv.v1.UpdateRequest
+	12, // 39: driftkv.v1.Kv.GetMap:input_type -> driftkv.v1.GetRequest
+	5,  // 40: driftkv.v1.Kv.GetRing:input_type -> driftkv.v1.RingRequest
+	3,  // 41: driftkv.v1.Kv.Watch:input_type -> driftkv.v1.WatchRequest
+	14, // 42: driftkv.v1.Kv.Get:output_type -> driftkv.v1.GetReply
+	19, // 43: driftkv.v1.Kv.Put:output_type -> driftkv.v1.PutReply
+	19, // 44: driftkv.v1.Kv.Delete:output_type -> driftkv.v1.PutReply
+	26, // 45: driftkv.v1.Kv.Session:output_type -> driftkv.v1.SessionReply
+	9,  // 46: driftkv.v1.Kv.List:output_type -> driftkv.v1.ListReply
+	24, // 47: driftkv.v1.Kv.Update:output_type -> driftkv.v1.MapReply
+	24, // 48: driftkv.v1.Kv.GetMap:output_type -> driftkv.v1.MapReply
+	6,  // 49: driftkv.v1.Kv.GetRing:output_type -> driftkv.v1.RingReply
+	4,  // 50: driftkv.v1.Kv.Watch:output_type -> driftkv.v1.WatchReply
+	42, // [42:51] is the sub-list for method output_type
+	33, // [33:42] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_driftkv_v1_kv_proto_init() }
@@ -2707,31 +2900,35 @@ func file_driftkv_v1_kv_proto_init() {
 	if File_driftkv_v1_kv_proto != nil {
 		return
 	}
-	file_driftkv_v1_kv_proto_msgTypes[10].OneofWrappers = []any{}
+	file_driftkv_v1_kv_proto_msgTypes[1].OneofWrappers = []any{
+		(*WatchReply_Get)(nil),
+		(*WatchReply_Map)(nil),
+	}
 	file_driftkv_v1_kv_proto_msgTypes[12].OneofWrappers = []any{}
-	file_driftkv_v1_kv_proto_msgTypes[15].OneofWrappers = []any{}
-	file_driftkv_v1_kv_proto_msgTypes[16].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[14].OneofWrappers = []any{}
+	file_driftkv_v1_kv_proto_msgTypes[17].OneofWrappers = []any{}
+	file_driftkv_v1_kv_proto_msgTypes[18].OneofWrappers = []any{
 		(*Change_Put)(nil),
 		(*Change_Add)(nil),
 		(*Change_Remove)(nil),
 		(*Change_Imported)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[17].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[19].OneofWrappers = []any{
 		(*Imported_Value)(nil),
 		(*Imported_Count)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[18].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[20].OneofWrappers = []any{
 		(*Entry_Value)(nil),
 		(*Entry_Count)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[20].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[22].OneofWrappers = []any{
 		(*SessionRequest_Get)(nil),
 		(*SessionRequest_Put)(nil),
 		(*SessionRequest_Delete)(nil),
 		(*SessionRequest_Update)(nil),
 		(*SessionRequest_GetMap)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[21].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[23].OneofWrappers = []any{
 		(*SessionReply_Get)(nil),
 		(*SessionReply_Put)(nil),
 		(*SessionReply_Error)(nil),
@@ -2743,7 +2940,7 @@ func file_driftkv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_driftkv_v1_kv_proto_rawDesc), len(file_driftkv_v1_kv_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -29,6 +29,7 @@ const (
 	Kv_Update_FullMethodName  = "/driftkv.v1.Kv/Update"
 	Kv_GetMap_FullMethodName  = "/driftkv.v1.Kv/GetMap"
 	Kv_GetRing_FullMethodName = "/driftkv.v1.Kv/GetRing"
+	Kv_Watch_FullMethodName   = "/driftkv.v1.Kv/Watch"
 )
 
 // KvClient is the client API for Kv service.
@@ -61,6 +62,9 @@ type KvClient interface {
 	// Says which nodes own which keys, so that a client can save the step from any node to an owner. Every
 	// user may ask. A client that ignores the ring, or has an old one, gets the same answers.
 	GetRing(ctx context.Context, in *RingRequest, opts ...grpc.CallOption) (*RingReply, error)
+	// Reads a key or a map, and waits until it shows something else than before. Repeat the call with the bookmark of
+	// each reply. States in between may be skipped. Nodes before 0.4.0 answer UNIMPLEMENTED.
+	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (*WatchReply, error)
 }
 
 type kvClient struct {
@@ -154,6 +158,16 @@ func (c *kvClient) GetRing(ctx context.Context, in *RingRequest, opts ...grpc.Ca
 	return out, nil
 }
 
+func (c *kvClient) Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (*WatchReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WatchReply)
+	err := c.cc.Invoke(ctx, Kv_Watch_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // KvServer is the server API for Kv service.
 // All implementations must embed UnimplementedKvServer
 // for forward compatibility.
@@ -184,6 +198,9 @@ type KvServer interface {
 	// Says which nodes own which keys, so that a client can save the step from any node to an owner. Every
 	// user may ask. A client that ignores the ring, or has an old one, gets the same answers.
 	GetRing(context.Context, *RingRequest) (*RingReply, error)
+	// Reads a key or a map, and waits until it shows something else than before. Repeat the call with the bookmark of
+	// each reply. States in between may be skipped. Nodes before 0.4.0 answer UNIMPLEMENTED.
+	Watch(context.Context, *WatchRequest) (*WatchReply, error)
 	mustEmbedUnimplementedKvServer()
 }
 
@@ -217,6 +234,9 @@ func (UnimplementedKvServer) GetMap(context.Context, *GetRequest) (*MapReply, er
 }
 func (UnimplementedKvServer) GetRing(context.Context, *RingRequest) (*RingReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetRing not implemented")
+}
+func (UnimplementedKvServer) Watch(context.Context, *WatchRequest) (*WatchReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Watch not implemented")
 }
 func (UnimplementedKvServer) mustEmbedUnimplementedKvServer() {}
 func (UnimplementedKvServer) testEmbeddedByValue()            {}
@@ -372,6 +392,24 @@ func _Kv_GetRing_Handler(srv interface{}, ctx context.Context, dec func(interfac
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Kv_Watch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WatchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(KvServer).Watch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Kv_Watch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(KvServer).Watch(ctx, req.(*WatchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Kv_ServiceDesc is the grpc.ServiceDesc for Kv service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -406,6 +444,10 @@ var Kv_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetRing",
 			Handler:    _Kv_GetRing_Handler,
+		},
+		{
+			MethodName: "Watch",
+			Handler:    _Kv_Watch_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

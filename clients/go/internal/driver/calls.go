@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
+	"time"
 
 	"driftkv.io/driftkv"
 )
@@ -32,7 +34,9 @@ func call(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
 	case "update":
 		return update(ctx, b, c)
 	case "keys":
-		return keys(ctx, b, c)
+		return collect(b.Keys(ctx, c.Prefix, options...))
+	case "maps":
+		return collect(b.Maps(ctx, c.Prefix, options...))
 	case "items":
 		return items(ctx, b, c)
 	case "get_many":
@@ -40,6 +44,17 @@ func call(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
 		return outcomes(c.Keys, values, err)
 	case "put_many":
 		return putMany(ctx, b, c)
+	case "delete_many":
+		return outcomes(c.Keys, nil, b.DeleteMany(ctx, c.Keys, options...))
+	case "bucket_clear":
+		return b.Clear(ctx, c.Prefix, options...)
+	}
+	return callOnMap(ctx, b, c)
+}
+
+func callOnMap(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
+	options := c.options()
+	switch c.Op {
 	case "map_add":
 		return b.Map(c.Key, options...).Add(ctx, c.Name, c.Amount)
 	case "map_put":
@@ -56,11 +71,17 @@ func call(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
 		return b.Map(c.Key, options...).Apply(ctx, changes)
 	case "map_get":
 		entries, err := b.Map(c.Key, options...).Get(ctx)
-		fields := object{}
-		for name, value := range entries.Fields {
-			fields[name] = text(value)
-		}
-		return object{"fields": fields, "counts": entries.Counts}, err
+		return entriesObject(entries), err
+	case "map_expiries":
+		_, expiries, err := b.Map(c.Key, options...).GetWithExpiries(ctx)
+		return object{"fields": expiriesObject(expiries.Fields), "counts": expiriesObject(expiries.Counts)}, err
+	case "counter_add_expiry":
+		count, expiresAt, err := b.Counter(c.Key, options...).AddWithExpiry(ctx, c.Amount)
+		return object{"count": count, "expires_at_ms": expiryMs(expiresAt)}, err
+	case "counter_clear":
+		return nil, b.Counter(c.Key, options...).Clear(ctx)
+	case "set_clear":
+		return nil, b.Set(c.Key, options...).Clear(ctx)
 	case "counter_add":
 		return b.Counter(c.Key, options...).Add(ctx, c.Amount)
 	case "counter_get":
@@ -80,11 +101,7 @@ func siblings(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
 	found, err := b.Siblings(ctx, c.Key, c.options()...)
 	values, expiries := []any{}, []int64{}
 	for _, sibling := range found.Values {
-		var expiresAtMs int64
-		if !sibling.ExpiresAt.IsZero() {
-			expiresAtMs = sibling.ExpiresAt.UnixMilli()
-		}
-		values, expiries = append(values, text(sibling.Value)), append(expiries, expiresAtMs)
+		values, expiries = append(values, text(sibling.Value)), append(expiries, expiryMs(sibling.ExpiresAt))
 	}
 	return object{"values": values, "expires_at_ms": expiries}, err
 }
@@ -105,9 +122,9 @@ func update(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
 	return seen, err
 }
 
-func keys(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
+func collect(keys iter.Seq2[string, error]) (any, error) {
 	all := []string{}
-	for key, err := range b.Keys(ctx, c.Prefix, c.options()...) {
+	for key, err := range keys {
 		if err != nil {
 			return nil, err
 		}
@@ -147,4 +164,27 @@ func outcomes(keys []string, values map[string][]byte, err error) (any, error) {
 		all = append(all, outcome(text(values[key]), failed[key]))
 	}
 	return all, err
+}
+
+func entriesObject(entries driftkv.Entries) any {
+	fields := object{}
+	for name, value := range entries.Fields {
+		fields[name] = text(value)
+	}
+	return object{"fields": fields, "counts": entries.Counts}
+}
+
+func expiriesObject(expiries map[string]time.Time) object {
+	all := object{}
+	for name, expiresAt := range expiries {
+		all[name] = expiryMs(expiresAt)
+	}
+	return all
+}
+
+func expiryMs(expiresAt time.Time) int64 {
+	if expiresAt.IsZero() {
+		return 0
+	}
+	return expiresAt.UnixMilli()
 }

@@ -41,6 +41,10 @@ type command struct {
 	Put                 map[string]string
 	Add                 map[string]int64
 
+	ID     string
+	WaitMs int64 `json:"wait_ms"`
+	Latest bool
+
 	Via, Kind  string
 	KeyCount   int `json:"key_count"`
 	Callers    int
@@ -52,10 +56,11 @@ type object = map[string]any
 type driver struct {
 	client    *driftkv.Client
 	addresses []string
+	watches   map[string]*watch
 }
 
 func main() {
-	var d driver
+	d := driver{watches: map[string]*watch{}}
 	input, output := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {
 		var c command
@@ -76,6 +81,12 @@ func (d *driver) perform(ctx context.Context, c command) (any, error) {
 		return nil, d.connect(c)
 	case d.client == nil:
 		return nil, errors.New("the first call must be connect")
+	case c.Op == "ping":
+		return nil, d.client.Ping(ctx, c.options()...)
+	case c.Op == "watch":
+		return nil, d.startWatch(ctx, c)
+	case c.Op == "watch_next" || c.Op == "watch_cancel":
+		return d.useWatch(c)
 	case c.Op == "bench":
 		return d.bench(ctx, c)
 	}
