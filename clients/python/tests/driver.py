@@ -13,10 +13,11 @@ import sys
 import time
 from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 import grpc
+from driver_watches import InTask, InThread, Queued
 
 import driftkv
 from driftkv import _kv as kv
@@ -29,6 +30,7 @@ class Driver:
         self.is_asyncio = is_asyncio
         self.client: Any = None
         self.addresses: list[str] = []
+        self.watches: dict[str, Queued] = {}
 
     async def answer(self, line: bytes) -> None:
         order = json.loads(line)
@@ -45,14 +47,23 @@ class Driver:
         if op == "connect":
             await self.connect(order)
             return None
-        bucket = self.client.bucket(
-            order["bucket"],
-            r=order.get("r"),
-            w=order.get("w"),
-            read_mode=order.get("mode"),
-            timeout=duration(order.get("timeout_ms")),
-            traceparent=order.get("traceparent"),
-        )
+        if op in ("watch_next", "watch_cancel"):
+            return await self.on_watch(order)
+        options = {
+            "r": order.get("r"),
+            "w": order.get("w"),
+            "read_mode": order.get("mode"),
+            "timeout": duration(order.get("timeout_ms")),
+            "traceparent": order.get("traceparent"),
+        }
+        if op == "ping":
+            return await done(self.client.ping(**options))
+        bucket = self.client.bucket(order["bucket"], **options)
+        if op == "watch":
+            key, kind = order["key"], order["kind"]
+            watch = bucket.watch(key) if kind == "value" else getattr(bucket, kind)(key).watch()
+            self.watches[order["id"]] = InTask(watch) if self.is_asyncio else InThread(watch)
+            return None
         if op == "bench":
             return await self.bench(bucket, order)
         if op.startswith(("map_", "counter_", "set_")):
@@ -69,6 +80,14 @@ class Driver:
         self.addresses = order.get("addresses") or []
         flavour: Any = driftkv.aio if self.is_asyncio else driftkv
         self.client = flavour.connect(self.addresses, **options)
+
+    async def on_watch(self, order: Order) -> object:
+        watch = self.watches[order["id"]]
+        if order["op"] == "watch_cancel":
+            await watch.cancel()
+            return None
+        states = await watch.take(order.get("wait_ms", 0) / 1000, bool(order.get("latest")))
+        return {"state": shown(states[-1])} if states else None
 
     async def bench(self, bucket: Any, order: Order) -> object:
         value, is_get = order.get("value", "").encode(), order["kind"] == "get"
@@ -132,7 +151,7 @@ async def on_values(bucket: Any, order: Order) -> object:
         return await done(getattr(bucket, op)(key, order["value"], ttl=ttl))
     if op == "siblings":
         versions = await done(bucket.siblings(key))
-        times = [round(at.timestamp() * 1000) if at else 0 for at in versions.expires_at]
+        times = [in_ms(at) for at in versions.expires_at]
         return {"values": versions.values, "expires_at_ms": times}
     if op == "update":
         seen = []
@@ -144,14 +163,18 @@ async def on_values(bucket: Any, order: Order) -> object:
         merge = (lambda values: b"+".join(sorted(values))) if order.get("merge") else None
         await done(bucket.update(key, change, merge=merge, ttl=ttl))
         return seen
-    if op in ("keys", "items"):
+    if op in ("keys", "items", "maps"):
         listing = getattr(bucket, op)(order.get("prefix", ""))
         found: Any = (
             [one async for one in listing] if inspect.isasyncgen(listing) else list(listing)
         )
-        return found if op == "keys" else dict(found)
+        return dict(found) if op == "items" else found
     if op == "get_many":
         return await each(order["keys"], lambda: bucket.get_many(order["keys"]))
+    if op == "delete_many":
+        return await each(order["keys"], lambda: bucket.delete_many(order["keys"]))
+    if op == "bucket_clear":
+        return await done(bucket.clear(order.get("prefix", "")))
     if op == "put_many":
         keys = [key for key, _ in order["pairs"]]
         return await each(keys, lambda: bucket.put_many(order["pairs"], ttl=ttl))
@@ -159,11 +182,19 @@ async def on_values(bucket: Any, order: Order) -> object:
 
 
 async def on_map(bucket: Any, order: Order) -> object:
-    kind, call = order["op"].split("_")
+    kind, call = order["op"].split("_", 1)
     view, ttl = getattr(bucket, kind)(order["key"]), duration(order.get("ttl_ms"))
     if call == "get":
+        return shown(await done(view.get()))
+    if call == "expiries":
         content = await done(view.get())
-        return vars(content) if kind == "map" else list(content) if kind == "set" else content
+        parts = {"fields": content.fields_expire_at, "counts": content.counts_expire_at}
+        return {
+            part: {name: in_ms(at) for name, at in times.items()} for part, times in parts.items()
+        }
+    if call == "add_expiry":
+        count, expires_at = await done(view.add_with_expiry(order["amount"], ttl=ttl))
+        return {"count": count, "expires_at_ms": in_ms(expires_at)}
     if call == "change":
         changes = {name: order[name] for name in ("put", "add", "remove") if name in order}
         return await done(view.change(**changes, ttl=ttl))
@@ -179,6 +210,18 @@ async def each(keys: list[str], call: Callable[[], object]) -> object:
     except driftkv.Incomplete as error:
         results, errors = error.results, error.errors
     return [described(errors[key]) if key in errors else {"ok": results.get(key)} for key in keys]
+
+
+def shown(state: object) -> object:
+    if isinstance(state, driftkv.Versions):
+        return sorted(state.values)
+    if isinstance(state, driftkv.MapContent):
+        return {"fields": state.fields, "counts": state.counts}
+    return sorted(state) if isinstance(state, set) else state
+
+
+def in_ms(at: datetime | None) -> int:
+    return round(at.timestamp() * 1000) if at else 0
 
 
 def described(error: driftkv.Error) -> dict[str, object]:
@@ -208,7 +251,7 @@ def at_once(coroutine: Coroutine[Any, Any, Any]) -> Any:
 
 async def serve_asyncio() -> None:
     driver = Driver(is_asyncio=True)
-    # The loop must run between the calls, because the chores of the client need it.
+    # The loop must run between the calls, because the watches need it.
     while line := await asyncio.to_thread(sys.stdin.buffer.readline):
         await driver.answer(line)
 

@@ -12,7 +12,7 @@ from script import Script
 import driftkv
 from driftkv import _kv as kv
 from driftkv import _many, _values
-from driftkv._status import TRAILER, Failure, from_node, from_status
+from driftkv._status import INTERRUPTED, TRAILER, Failure, from_node, from_status
 from driftkv._steps import Answers, Sessions
 
 SILENT = from_status("a:1", StatusCode.DEADLINE_EXCEEDED, "", ())
@@ -40,6 +40,22 @@ def test_a_silent_node_gets_half_of_the_time_and_is_asked_last_afterwards() -> N
     put(script)
     assert [call.address for call in script.calls] == ["a:1", "b:1", "b:1"]
     assert (script.calls[0].timeout, script.calls[0].request.options.timeout_ms) == (2.5, 2450)
+
+
+@pytest.mark.parametrize("late", [SILENT, Failure(driftkv.DeadlineExceeded, "")])
+def test_a_node_is_not_blamed_for_a_short_timeout(late: Failure) -> None:
+    script = Script(late, kv.PutReply())
+    script.run(_values.put(script.scope.using({"timeout": 1}), "k", "v", None, None))
+    put(script)
+    assert [call.address for call in script.calls] == ["a:1", "b:1", "a:1"]
+
+
+def test_an_attempt_that_the_client_has_interrupted_is_repeated_at_the_same_node() -> None:
+    script = Script(INTERRUPTED, INTERRUPTED, kv.PutReply())
+    put(script)
+    put(script)
+    assert [call.address for call in script.calls] == ["a:1"] * 4
+    assert script.calls[1].request.is_retry
 
 
 def test_a_node_whose_server_notices_the_deadline_first_is_silent_too() -> None:
@@ -152,6 +168,35 @@ def test_waves_stop_when_the_cluster_is_unavailable() -> None:
         script.run(_many.put_many(scope, {str(at): "v" for at in range(2500)}, None))
     assert not caught.value.maybe_applied
     assert max(int(key) for wave in sent(script) for key, _ in wave) == 1999
+
+
+def test_a_batch_goes_on_for_as_long_as_keys_succeed() -> None:
+    def one_slowly(effect: Sessions) -> list[Answers]:
+        script.now += 4
+        (requests,) = effect.requests.values()
+        return [Answers([kv.SessionReply(id=requests[0].id, put=kv.PutReply())], BROKEN)]
+
+    script = Script(one_slowly)
+    script.run(_many.put_many(script.scope, dict.fromkeys("abcde", "v"), None))
+    assert len(script.calls) == 5
+
+
+def test_a_session_that_went_silent_after_a_reply_is_followed_by_another() -> None:
+    def goes_silent(_: Sessions) -> list[Answers]:
+        script.now += 5
+        return [Answers([kv.SessionReply(id=0, put=kv.PutReply())], BROKEN, age=5)]
+
+    script = Script(goes_silent, answer_all)
+    script.run(_many.put_many(script.scope, dict.fromkeys("ab", "v"), None))
+    assert sent(script)[1:] == [[(b"b", True)]]
+
+
+def test_refusals_do_not_prolong_a_batch() -> None:
+    busy = kv.SessionReply(id=0, error=kv.Error(code=kv.ERROR_CODE_OVERLOADED))
+    script = Script([Answers([busy], None)])
+    with pytest.raises(driftkv.Incomplete):
+        script.run(_many.delete_many(script.scope, ["k"]))
+    assert 4.4 < script.now < 5
 
 
 def test_an_address_that_does_not_know_the_call_may_be_no_client_port() -> None:

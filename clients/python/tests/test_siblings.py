@@ -31,6 +31,7 @@ def test_equal_siblings_are_an_error_or_all_go_to_merge(call: Callable[[Any, Any
     with pytest.raises(driftkv.Siblings, match="merge= to get, items or get_many") as caught:
         script.run(call(script.scope, None))
     assert caught.value.values == [b"6", b"6"]
+    assert "LastWriteWins" in str(caught.value)
     assert script.run(call(script.scope, b"+".join)) == b"6+6"
 
 

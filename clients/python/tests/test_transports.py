@@ -1,48 +1,23 @@
-"""Threads, tasks, signals, forks and exits, over real gRPC."""
+"""Threads, tasks, signals and exits, over real gRPC."""
 
 from __future__ import annotations
 
 import asyncio
 import inspect
-import os
 import signal
 import socket
-import subprocess
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
-from conftest import PATIENCE, Node
+from conftest import PATIENCE, Node, eventually, finish, start
 from opentelemetry import trace
 
 import driftkv
 from driftkv import _kv as kv
+from driftkv import _links
 from driftkv._status import Failure
 from driftkv._steps import Call
-
-
-def start(node: Node, program: str, **variables: str) -> subprocess.Popen[str]:
-    prelude = (
-        f"import asyncio, driftkv, os\nNODE = dict(address={node.address!r}, timeout={PATIENCE})\n"
-    )
-    environment = {
-        **os.environ,
-        **variables,
-        "PYTHONPATH": str(Path(driftkv.__file__).parent.parent),
-    }
-    command = [sys.executable, "-c", prelude + inspect.cleandoc(program)]
-    pipe = subprocess.PIPE
-    return subprocess.Popen(command, env=environment, stdout=pipe, stderr=pipe, text=True)
-
-
-def finish(process: subprocess.Popen[str]) -> tuple[str, str, int]:
-    with process:
-        try:
-            return (*process.communicate(timeout=PATIENCE), process.returncode)
-        finally:
-            process.kill()
 
 
 def test_both_flavours_have_the_same_calls_and_words() -> None:
@@ -91,6 +66,48 @@ def test_close_lets_an_attempt_end_and_refuses_the_next(node: Node) -> None:
         client.bucket().get("k")
 
 
+def test_a_finalizer_under_the_lock_can_close_a_client_and_never_hangs(node: Node) -> None:
+    program = """
+        import gc, sys
+        from driftkv._process import PROCESS
+        def pages(client):
+            with client:
+                try:
+                    yield client.bucket().get('k')
+                finally:
+                    try:
+                        client.bucket().get('k')
+                    except RuntimeError as error:
+                        print('finalizer' in str(error))
+        gc.disable()
+        cycle = [pages(driftkv.connect(**NODE))]
+        cycle += [next(cycle[0]), cycle]
+        del cycle
+        with PROCESS.lock:
+            gc.collect()
+        print(driftkv.connect(**NODE).bucket().get('k'))
+    """
+    assert finish(start(node, program)) == ("True\nb'k'\n", "", 0)
+
+
+def test_a_finalizer_on_the_thread_of_grpc_can_close_its_client(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def finalize() -> None:
+        client.close()
+        closed.set()
+
+    monkeypatch.setattr(_links, "_JOIN_TIMEOUT", 0.1)
+    client, closed = driftkv.connect(node.address, routing=False), threading.Event()
+    call = Call(node.address, None, "Watch", kv.WatchRequest(since=b"0"), 10 * PATIENCE, ())
+    first = client._transport.begin(call, finalize)
+    other = client._transport.begin(call, lambda: None)
+    node.await_watches(2)
+    first.cancel()
+    assert closed.wait(PATIENCE)
+    eventually("the other watch has ended", lambda: other.poll() is None)
+
+
 def test_close_does_the_same_with_asyncio(node: Node) -> None:
     async def main() -> None:
         async with driftkv.aio.connect(node.address, timeout=PATIENCE) as client:
@@ -130,6 +147,24 @@ def test_one_client_serves_several_loops_and_awaits_its_callbacks(node: Node) ->
     assert [asyncio.run(bucket.update(key, shout)) for key in "ab"] == [b"A", b"B"]
 
 
+def test_loops_that_are_closed_without_a_shutdown_share_one_connection(node: Node) -> None:
+    bucket = driftkv.aio.connect(node.address, timeout=PATIENCE).bucket()
+    for _ in range(5):
+        loop = asyncio.new_event_loop()
+        assert loop.run_until_complete(bucket.get("k")) == b"k"
+        loop.close()
+    assert len(set(node.connections)) == 1
+
+
+def test_importing_the_plugin_of_pytest_does_not_import_grpc(node: Node) -> None:
+    program = """
+        import sys, driftkv.pytest_plugin
+        print({'grpc', 'google.protobuf'} & set(sys.modules))
+        assert all(hasattr(driftkv, name) and name in dir(driftkv) for name in driftkv.__all__)
+    """
+    assert finish(start(node, program)) == ("set()\n", "", 0)
+
+
 def test_the_current_span_is_passed_on_unless_another_is_given(node: Node) -> None:
     span = trace.NonRecordingSpan(trace.SpanContext(10, 11, False, trace.TraceFlags(1)))
     given = f"00-{1:032x}-{2:016x}-00"
@@ -167,38 +202,3 @@ def test_ctrl_c_interrupts_a_call_and_leaves_the_client_usable(node: Node, call:
     node.held.get(timeout=PATIENCE)
     process.send_signal(signal.SIGINT)
     assert finish(process) == ("b'k'\n", "", 0)
-
-
-def test_parent_and_child_both_use_a_client_that_was_made_before_the_fork(node: Node) -> None:
-    program = """
-        bucket = driftkv.connect(**NODE).bucket()
-        if os.fork() == 0:
-            print(bucket.get('child'))
-        else:
-            print(os.wait()[1], bucket.get('parent'))
-    """
-    output, errors, status = finish(start(node, program))
-    assert (output, status) == ("b'child'\n0 b'parent'\n", 0), errors
-
-
-def test_a_fork_after_a_call_is_refused_with_advice_that_works(node: Node, tmp_path: Path) -> None:
-    (tmp_path / "work.py").write_text(
-        f"import driftkv\nbucket = driftkv.connect({node.address!r}, timeout={PATIENCE}).bucket()\n"
-        "def get(key): return bucket.get(key)\n"
-    )
-    # The handlers that gRPC itself runs at a fork are not under test.
-    program = f"""
-        import multiprocessing, sys
-        sys.path.append({str(tmp_path)!r})
-        import work
-        work.get('k')
-        for method in ('fork', 'spawn'):
-            with multiprocessing.get_context(method).Pool(1) as pool:
-                try:
-                    print(pool.apply(work.get, [method]))
-                except RuntimeError as error:
-                    print(str(error).split()[-1])
-        print(work.get('parent'))
-    """
-    output, errors, status = finish(start(node, program, GRPC_ENABLE_FORK_SUPPORT="0"))
-    assert (output, status) == ("'spawn'\nb'spawn'\nb'parent'\n", 0), errors

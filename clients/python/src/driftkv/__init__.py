@@ -4,11 +4,14 @@
     carts.map("ada").add("apples", 2)
 
 The rules are generators without I/O (`_steps`). `_blocking` and `aio` only run them.
+
+pytest imports this package for its plugin in every run. So gRPC is imported only when a name needs
+it, and pytest is told not to warn if the package was imported before (PYTEST_DONT_REWRITE).
 """
 
-from driftkv import aio
-from driftkv._arguments import FOREVER, Forever, Options, ReadMode
-from driftkv._blocking.api import Bucket, Client, Counter, Map, Set, connect
+from importlib import import_module
+from typing import TYPE_CHECKING
+
 from driftkv._errors import (
     AlreadyExists,
     BadContext,
@@ -36,8 +39,37 @@ from driftkv._errors import (
     Unavailable,
     Unsupported,
 )
-from driftkv._maps import MapContent
-from driftkv._values import Versions
+
+if TYPE_CHECKING:
+    from driftkv import aio
+    from driftkv._arguments import FOREVER, Forever, Options, ReadMode
+    from driftkv._blocking.api import Bucket, Client, connect
+    from driftkv._blocking.views import Counter, Map, Set
+    from driftkv._blocking.watch import Watch
+    from driftkv._maps import Count, MapContent
+    from driftkv._values import Versions
+else:
+    _NAMES = {
+        "_arguments": ("FOREVER", "Forever", "Options", "ReadMode"),
+        "_blocking.api": ("Bucket", "Client", "connect"),
+        "_blocking.views": ("Counter", "Map", "Set"),
+        "_blocking.watch": ("Watch",),
+        "_maps": ("Count", "MapContent"),
+        "_values": ("Versions",),
+    }
+
+    def __getattr__(name: str) -> object:
+        if name == "aio":
+            return import_module("driftkv.aio")
+        for module, names in _NAMES.items():
+            if name in names:
+                globals()[name] = getattr(import_module(f"driftkv.{module}"), name)
+                return globals()[name]
+        raise AttributeError(f"module 'driftkv' has no attribute {name!r}")
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})
+
 
 __version__ = "0.4.0"
 
@@ -49,6 +81,7 @@ __all__ = [
     "Client",
     "Closed",
     "Conflict",
+    "Count",
     "Counter",
     "DeadlineExceeded",
     "DiskFull",
@@ -78,6 +111,7 @@ __all__ = [
     "Unavailable",
     "Unsupported",
     "Versions",
+    "Watch",
     "aio",
     "connect",
 ]

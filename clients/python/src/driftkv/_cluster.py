@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from driftkv import _kv as kv
-from driftkv._arguments import Options, Settings
+from driftkv._arguments import TIMEOUT_DEFAULT, Options, Settings
 from driftkv._credentials import Credentials
 from driftkv._errors import InvalidArgument, Unsupported
 from driftkv._ring import ASK_TIMEOUT, Member, Router, is_address
@@ -31,8 +31,11 @@ class Cluster:
         credentials: str | os.PathLike[str] | None,
         zone: str | None,
         is_routing: bool,
+        timeout: float = TIMEOUT_DEFAULT,
     ) -> None:
         self.clock = time.monotonic
+        self.fair_time = min(1.0, timeout / 2)
+        """A node that had less time than this is not blamed for running out of it."""
         self.credentials = None if credentials is None else Credentials(credentials, self.clock())
         texts = addresses.split(",") if isinstance(addresses, str) else list(addresses or ())
         if not texts:

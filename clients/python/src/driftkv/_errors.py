@@ -181,12 +181,13 @@ class Siblings(Error):
         return (
             f"the key {self.key.decode(errors='backslashreplace')!r} has {len(self.values)} "
             "siblings from concurrent writes; give merge= to get, items or get_many, resolve them "
-            "with update(key, change, merge=...), or read them all with siblings(key)"
+            "with update(key, change, merge=...), read them all with siblings(key), or "
+            "declare the bucket with `conflicts: LastWriteWins` if the newest value is enough"
         )
 
 
 class Incomplete(Error):
-    """`get_many` or `put_many` has failed for some keys. Each key is in `results` or `errors`."""
+    """A batch has failed for some keys. Each key is in `results` or `errors`."""
 
     code = "INCOMPLETE"
 

@@ -218,6 +218,75 @@ PERMISSION_DENIED
 Global___ErrorCode: _TypeAlias = ErrorCode  # noqa: Y015
 
 @_typing.final
+class WatchRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    GET_FIELD_NUMBER: _builtins.int
+    IS_MAP_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    WAIT_MS_FIELD_NUMBER: _builtins.int
+    is_map: _builtins.bool
+    since: _builtins.bytes
+    """The bookmark of the last reply of any node, or the context of a get or put. Empty: the call answers at once."""
+    wait_ms: _builtins.int
+    """How long to wait for a change. 0: 30 s. The wait ends sooner if it is longer than five minutes, or than the
+    deadline of the call allows.
+    """
+    @_builtins.property
+    def get(self) -> Global___GetRequest:
+        """What is read, and how. Its timeout limits each read, and not the wait."""
+
+    def __init__(
+        self,
+        *,
+        get: Global___GetRequest | None = ...,
+        is_map: _builtins.bool = ...,
+        since: _builtins.bytes = ...,
+        wait_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["get", b"get"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["get", b"get", "is_map", b"is_map", "since", b"since", "wait_ms", b"wait_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___WatchRequest: _TypeAlias = WatchRequest  # noqa: Y015
+
+@_typing.final
+class WatchReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    GET_FIELD_NUMBER: _builtins.int
+    MAP_FIELD_NUMBER: _builtins.int
+    IS_CHANGED_FIELD_NUMBER: _builtins.int
+    BOOKMARK_FIELD_NUMBER: _builtins.int
+    is_changed: _builtins.bool
+    """false: the time is up, and the key shows the same values with the same expiries"""
+    bookmark: _builtins.bytes
+    """opaque; the `since` of the next call"""
+    @_builtins.property
+    def get(self) -> Global___GetReply: ...
+    @_builtins.property
+    def map(self) -> Global___MapReply: ...
+    def __init__(
+        self,
+        *,
+        get: Global___GetReply | None = ...,
+        map: Global___MapReply | None = ...,
+        is_changed: _builtins.bool = ...,
+        bookmark: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["get", b"get", "map", b"map", "read", b"read"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bookmark", b"bookmark", "get", b"get", "is_changed", b"is_changed", "map", b"map", "read", b"read"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_read: _TypeAlias = _typing.Literal["get", "map"]  # noqa: Y015
+    _WhichOneofArgType_read: _TypeAlias = _typing.Literal["read", b"read"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_read) -> _WhichOneofReturnType_read | None: ...
+
+Global___WatchReply: _TypeAlias = WatchReply  # noqa: Y015
+
+@_typing.final
 class RingRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

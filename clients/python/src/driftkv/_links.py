@@ -1,156 +1,254 @@
-"""The connections of one transport: how they are set up, shared and given up.
+"""The connections of one client, and its threads: how they are shared, replaced and given up.
 
-Invariant: a connection is not closed under a request. It is retired, and its last user closes it.
-Chores do not count as users, so closing a connection ends them.
+Each place has at most one current link. Any other is retired, and closes when its last user has
+left. A link is closed under its calls only for a fork or an exit, if it carries watches of a closed
+client, or if it has never answered and an earlier one has. Such calls end as `INTERRUPTED`.
+
+Invariant: nothing waits while it holds the lock, because under gevent that would stop all.
 """
 
 from __future__ import annotations
 
-import os
+import _thread
+import contextlib
 import threading
 import time
 from collections.abc import Callable, Container
-from typing import Any, Generic, TypeVar
+from typing import Any
 
-import grpc
+from driftkv import _gevent
+from driftkv._errors import NoAnswer
+from driftkv._link import CONNECT_TIMEOUT, HealthRequest, Link, Place
+from driftkv._process import PROCESS
+from driftkv._status import CLOSED, POSTPONED, Failure
+from driftkv._waiting import Stop
 
-from driftkv import _kv as kv
-
-Channel = TypeVar("Channel", grpc.Channel, grpc.aio.Channel)
-
-_SERVICE = "/driftkv.v1.Kv/"
-_UNARY: dict[str, tuple[Any, Any]] = {
-    "Get": (kv.GetRequest, kv.GetReply),
-    "Put": (kv.PutRequest, kv.PutReply),
-    "Delete": (kv.DeleteRequest, kv.PutReply),
-    "List": (kv.ListRequest, kv.ListReply),
-    "Update": (kv.UpdateRequest, kv.MapReply),
-    "GetMap": (kv.GetRequest, kv.MapReply),
-    "GetRing": (kv.RingRequest, kv.RingReply),
-}
-_OPTIONS: list[tuple[str, Any]] = [
-    ("grpc.max_receive_message_length", -1),
-    # The retries of gRPC could not say `is_retry`.
-    ("grpc.enable_retries", 0),
-    ("grpc.service_config_disable_resolution", 1),
-    ("grpc.enable_http_proxy", 0),
-    # A new channel must dial anew, and not inherit the pauses of another.
-    ("grpc.use_local_subchannel_pool", 1),
-    # Despite its name, this is the time that opening a connection may take.
-    ("grpc.min_reconnect_backoff_ms", 2_000),
-    ("grpc.keepalive_time_ms", 10_000),
-    ("grpc.keepalive_timeout_ms", 5_000),
-    ("grpc.http2.ping_timeout_ms", 5_000),
-    ("grpc.keepalive_permit_without_calls", 1),
-    ("grpc.http2.max_pings_without_data", 0),
-]
-# The CA of a cluster gives this name to its nodes, so any address of a node works.
-_TLS_OPTIONS = [*_OPTIONS, ("grpc.ssl_target_name_override", "node.driftkv.internal")]
+# Proxies often allow no more streams on one connection.
+WATCHES_MAX = 100
+# A link for watches outlasts the gap between two calls of a watch, which the application causes.
+IDLE_TIMEOUT = 2.0
 # An address that refuses connections is dialled at most this often.
 _DIAL_EVERY = 0.1
-# The id of the process that has opened a link, which a fork passes on.
-_OPENED_IN: set[int] = set()
+# A shorter silence says more about the caller's timeout than about the connection.
+_SILENCE_MIN = 0.1
+_TRIALS_MAX = 3
+# Our threads end as soon as they are stopped. This bounds the wait if one does not.
+_JOIN_TIMEOUT = 5.0
 
 
-def is_forked() -> bool:
-    """Whether this process has inherited a running gRPC. It would then hang now and then."""
-    return bool(_OPENED_IN) and os.getpid() not in _OPENED_IN
+class Links:
+    """Threads may share it, and so may the callbacks of gRPC."""
 
+    def __init__(self) -> None:
+        self._current: dict[Place, Link] = {}
+        self._all: set[Link] = set()
+        self._threads: list[threading.Thread] = []
+        self._stop = Stop()
+        self._is_reaping = False
+        self.closed = Stop()
+        PROCESS.add(self)
 
-def refuse_if_forked() -> None:
-    if is_forked():
-        raise RuntimeError(
-            "this process was forked after a call of driftkv, and gRPC would hang now and then; "
-            "fork before the first call, or give multiprocessing the start method 'spawn'"
-        )
+    def acquire(self, address: str, ca: bytes | None, is_watch: bool) -> Link | Failure:
+        """A link to `address`, which must be released once, or the reason why there is none."""
+        is_for_gevent = _gevent.prepare()
+        with PROCESS.lock:
+            if self.closed.is_set:
+                return CLOSED
+            if PROCESS.fork_count or (is_watch and PROCESS.is_exiting):
+                return POSTPONED
+            place = self._place_for_watch(address) if is_watch else Place(address, 0)
+            link = old = self._current.get(place)
+            if link is None or link.ca != ca or link.is_for_gevent != is_for_gevent:
+                link = self._current[place] = Link(place, ca, is_for_gevent)
+                self._all.add(link)
+                PROCESS.follow_forks()
+            link.user_count += 1
+            link.is_spare = False
+        if old is not None and old is not link:
+            self._tidy()
+        return link
 
+    def _place_for_watch(self, address: str) -> Place:
+        place = Place(address, 1)
+        while place in self._current and self._current[place].user_count >= WATCHES_MAX:
+            place = Place(address, place.lane + 1)
+        return place
 
-class Link(Generic[Channel]):
-    """One channel and its calls. `flavour` is the module `grpc` or `grpc.aio`."""
+    def release(self, link: Link) -> None:
+        with PROCESS.lock:
+            link.user_count -= 1
+            link.released_at = time.monotonic()
+            is_kept = link.user_count or (not link.place.lane and self._is_current(link))
+        if not is_kept:
+            self._tidy()
 
-    def __init__(self, flavour: Any, address: str, ca: bytes | None) -> None:
-        _OPENED_IN.add(os.getpid())
-        self.address = address
-        self.ca = ca
-        self.opened_at = time.monotonic()
-        self.user_count = 0
-        self.is_retired = False
-        target = f"dns:///{address}"
-        self.channel: Channel = (
-            flavour.insecure_channel(target, _OPTIONS)
-            if ca is None
-            else flavour.secure_channel(target, grpc.ssl_channel_credentials(ca), _TLS_OPTIONS)
-        )
-        self.unary: dict[str, Callable[..., Any]] = {
-            name: self.channel.unary_unary(
-                _SERVICE + name, asked.SerializeToString, reply.FromString
+    def report(self, link: Link, since: float, outcome: object) -> None:
+        """Learns from an attempt that has waited since then. Its user has not yet released it."""
+        now = time.monotonic()
+        if not isinstance(outcome, Failure) or outcome.kind is not NoAnswer:
+            link.answered_at, link.silence = now, 0.0
+        elif outcome.is_unconnected and now - link.opened_at >= _DIAL_EVERY:
+            # The channel would wait too long before it dials again.
+            self._retire(lambda other: other is link)
+        elif outcome.is_silent and link.answered_at <= since:
+            link.silence += now - since
+            if link.silence >= _SILENCE_MIN:
+                self._replace(link)
+
+    def _replace(self, link: Link) -> None:
+        """Makes room for a new link. One that may still be connecting goes on with that."""
+        with PROCESS.lock:
+            if not self._is_current(link):
+                return
+            del self._current[link.place]
+            trials = sum(other.is_on_trial for other in self._all if other.place == link.place)
+            if link.answered_at or trials >= _TRIALS_MAX or PROCESS.is_exiting:
+                return
+            link.is_on_trial = True
+            link.user_count += 1
+        try:
+            check = link.unary["Check"].future(HealthRequest(), CONNECT_TIMEOUT)
+        except ValueError:
+            # gRPC says so if the channel has just been closed.
+            self.release(link)
+        else:
+            check.add_done_callback(lambda check: self._end_trial(link, check))
+
+    def _end_trial(self, link: Link, check: Any) -> None:
+        """A link that has connected takes its place back, unless its successor was faster."""
+        self.report(link, 0.0, link.outcome(check))
+        with PROCESS.lock:
+            link.is_on_trial = False
+            successor = self._current.get(link.place)
+            is_needed = not self.closed.is_set and not (successor and successor.answered_at)
+            has_won = link.answered_at and is_needed and not link.is_closing
+            if has_won:
+                self._current[link.place], link.is_spare = link, True
+        if has_won and successor is not None:
+            self._start(lambda: self._close(lambda other: other is successor))
+        self.release(link)
+
+    def keep_only(self, addresses: Container[str]) -> None:
+        """Gives up the links for requests to any other address, unless they are being tried."""
+        self._retire(
+            lambda link: (
+                not (link.place.lane or link.user_count or link.is_spare)
+                and link.place.address not in addresses
             )
-            for name, (asked, reply) in _UNARY.items()
-        }
-        self.session: Callable[..., Any] = self.channel.stream_stream(
-            _SERVICE + "Session", kv.SessionRequest.SerializeToString, kv.SessionReply.FromString
         )
 
-
-class Links(Generic[Channel]):
-    """At most one link for each address. The transport closes what appears in `unused`."""
-
-    def __init__(self, flavour: Any) -> None:
-        self._flavour = flavour
-        self._lock = threading.Lock()
-        self._links: dict[str, Link[Channel]] = {}
-        self._chore_count = 0
-        self.is_closed = False
-        self.unused: list[Channel] = []
-
-    def acquire(self, address: str, ca: bytes | None, is_user: bool) -> Link[Channel] | None:
-        """The link to `address`, unless all have been closed."""
-        with self._lock:
-            link = self._links.get(address)
-            if link is None or link.ca != ca:
-                if self.is_closed:
-                    return None
-                if link is not None:
-                    self._retire(link)
-                link = self._links[address] = Link(self._flavour, address, ca)
-            link.user_count += is_user
-            return link
-
-    def release(self, link: Link[Channel], is_user: bool, is_unconnected: bool) -> None:
-        """Ends one use. A channel without a connection is replaced, as it would wait too long."""
-        with self._lock:
-            link.user_count -= is_user
-            if link.is_retired:
-                if is_user and link.user_count == 0:
-                    self.unused.append(link.channel)
-            elif is_unconnected and time.monotonic() - link.opened_at >= _DIAL_EVERY:
-                self._retire(link)
-
-    def begin_chore(self) -> None:
-        with self._lock:
-            self._chore_count += 1
-
-    def end_chore(self, wanted: Container[str]) -> None:
-        """The last chore gives up the links that the ring has no use for."""
-        with self._lock:
-            self._chore_count -= 1
-            if self._chore_count == 0:
-                for link in [link for link in self._links.values() if link.address not in wanted]:
-                    self._retire(link)
+    def spawn(self, name: str, work: Callable[[Stop], None]) -> bool:
+        """Runs work in the background if that is possible now. It must end when it is stopped."""
+        stop = self._stop
+        if self.closed.is_set or PROCESS.fork_count or PROCESS.is_exiting:
+            return False
+        return self._start(lambda: work(stop), name)
 
     def close(self) -> None:
-        with self._lock:
-            self.is_closed = True
-            for link in list(self._links.values()):
-                self._retire(link)
+        """Ends all but the attempts of requests, which close their links later.
 
-    def take_unused(self) -> list[Channel]:
-        with self._lock:
-            unused, self.unused = self.unused, []
-            return unused
+        A finalizer may call this anywhere, also under the lock or on a thread that closing waits
+        for. So another thread does the work.
+        """
+        self.closed.set()
+        if PROCESS.is_locked_here():
+            # Unlike `Thread.start`, this does not wait.
+            with contextlib.suppress(RuntimeError):
+                _thread.start_new_thread(self.wind_down, ())
+        elif not PROCESS.is_exiting and (closer := _started(self.wind_down, "driftkv-close")):
+            closer.join(_JOIN_TIMEOUT)
+        else:
+            self.wind_down()
 
-    def _retire(self, link: Link[Channel]) -> None:
-        del self._links[link.address]
-        link.is_retired = True
-        if link.user_count == 0:
-            self.unused.append(link.channel)
+    def wind_down(self) -> None:
+        """Retires all links, and ends the watches' calls and the work in the background."""
+        with PROCESS.lock:
+            self._current.clear()
+            stop, self._stop = self._stop, Stop()
+            threads, self._threads = self._threads, []
+        stop.set()
+        self._close(lambda link: bool(link.place.lane) or self._is_only_on_trial(link))
+        for thread in threads:
+            thread.join(_JOIN_TIMEOUT)
+        self._close(self._is_unused)
+        # The stopped threads may have started others, which close their links.
+        for thread in self._threads:
+            thread.join(_JOIN_TIMEOUT)
+
+    def abort(self) -> None:
+        """Closes all links under their calls."""
+        self._close(lambda _: True)
+
+    def is_empty(self) -> bool:
+        """Whether all channels are closed, and all their calls have left gRPC."""
+        return all(link.is_closed and not link.user_count for link in self._all.copy())
+
+    def _is_current(self, link: Link) -> bool:
+        return self._current.get(link.place) is link
+
+    def _is_unused(self, link: Link) -> bool:
+        return not link.user_count and not self._is_current(link)
+
+    def _is_only_on_trial(self, link: Link) -> bool:
+        return link.is_on_trial and link.user_count == 1
+
+    def _idle(self) -> list[Link]:
+        return [link for link in self._current.values() if link.place.lane and not link.user_count]
+
+    def _retire(self, is_chosen: Callable[[Link], bool]) -> None:
+        with PROCESS.lock:
+            for link in list(filter(is_chosen, self._current.values())):
+                del self._current[link.place]
+        self._tidy()
+
+    def _tidy(self) -> None:
+        """Has threads close what nobody uses, because the caller may be a callback of gRPC."""
+        with PROCESS.lock:
+            self._forget_closed()
+            has_unused = any(self._is_unused(link) and not link.is_closing for link in self._all)
+            must_reap = not self._is_reaping and bool(self._idle())
+            self._is_reaping |= must_reap
+        if has_unused:
+            self._start(lambda: self._close(self._is_unused))
+        if must_reap and not self.spawn("driftkv-idle", self._reap):
+            self._is_reaping = False
+
+    def _reap(self, stop: Stop) -> None:
+        stop.wait(IDLE_TIMEOUT)
+        before = time.monotonic() - IDLE_TIMEOUT
+        self._is_reaping = False
+        self._retire(lambda link: link in self._idle() and link.released_at <= before)
+
+    def _close(self, is_chosen: Callable[[Link], bool]) -> None:
+        with PROCESS.lock:
+            links = [link for link in self._all if not link.is_closing and is_chosen(link)]
+            for link in links:
+                link.is_closing = True
+                if self._is_current(link):
+                    del self._current[link.place]
+        for link in links:
+            link.close()
+            link.is_closed = True
+        with PROCESS.lock:
+            self._forget_closed()
+
+    def _forget_closed(self) -> None:
+        self._all = {link for link in self._all if link.user_count or not link.is_closed}
+
+    def _start(self, work: Callable[[], None], name: str = "driftkv-close") -> bool:
+        thread = _started(work, name)
+        if thread is None:
+            return False
+        ended = {other for other in self._threads if not other.is_alive()}
+        with PROCESS.lock:
+            self._threads = [thread, *(other for other in self._threads if other not in ended)]
+        return True
+
+
+def _started(work: Callable[[], None], name: str) -> threading.Thread | None:
+    # If no thread can be started, requests still work.
+    with contextlib.suppress(RuntimeError):
+        thread = threading.Thread(target=work, name=name, daemon=True)
+        thread.start()
+        return thread
+    return None

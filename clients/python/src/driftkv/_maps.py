@@ -7,14 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from datetime import datetime
+from typing import Any, NamedTuple
 
 from driftkv import _kv as kv
 from driftkv._arguments import Data, Ttl, decode, encode, integer, refuse_single, ttl_ms
 from driftkv._cluster import Scope
 from driftkv._retry import send
 from driftkv._steps import Steps
-from driftkv._values import get_request, identify
+from driftkv._values import expiry, get_request, identify
 
 _AMOUNT_MAX = 2**53
 
@@ -26,11 +27,45 @@ class MapContent:
     fields: dict[str, bytes]
     counts: dict[str, int]
 
+    # The expiries are no fields, so that `astuple` and `asdict` return only the content.
+    @property
+    def fields_expire_at(self) -> dict[str, datetime | None]:
+        """When each field expires; `None` is never."""
+        return self._expiries("_fields_expire_at")
+
+    @property
+    def counts_expire_at(self) -> dict[str, datetime | None]:
+        """When each counter expires; `None` is never."""
+        return self._expiries("_counts_expire_at")
+
+    def _expiries(self, name: str) -> dict[str, datetime | None]:
+        expiries: dict[str, datetime | None] = vars(self).setdefault(name, {})
+        return expiries
+
+
+class Count(NamedTuple):
+    """A count, and when its counter expires; `None` is never."""
+
+    value: int
+    expires_at: datetime | None
+
+
+def count_of(content: MapContent, name: str = "") -> Count:
+    return Count(content.counts.get(name, 0), content.counts_expire_at.get(name))
+
+
+def number_of(content: MapContent) -> int:
+    return count_of(content).value
+
+
+def members_of(content: MapContent) -> set[str]:
+    return set(content.fields)
+
 
 def get(scope: Scope, key: bytes) -> Steps[MapContent]:
     is_eventual = scope.settings.mode == kv.READ_MODE_EVENTUAL
     route = _route(scope, key, is_eventual)
-    return _content((yield from send(scope, "GetMap", get_request(scope, key), route)))
+    return content_of((yield from send(scope, "GetMap", get_request(scope, key), route)))
 
 
 def change(
@@ -41,8 +76,8 @@ def change(
     add: Mapping[Any, int] | None = None,
     remove: Iterable[Data] = (),
     ttl: Ttl = None,
-) -> Steps[dict[str, int]]:
-    """Makes all changes together, and returns the counts that were added to."""
+) -> Steps[MapContent]:
+    """Makes all changes together, and returns the counters that were added to."""
     refuse_single("remove", remove)
     request = kv.UpdateRequest(key=key, ttl_ms=ttl_ms(ttl))
     for name, value in (put or {}).items():
@@ -53,14 +88,14 @@ def change(
     for name in dict.fromkeys(encode("a name", name) for name in remove):
         request.changes.add(name=name, remove=True)
     if not request.changes:
-        return {}
-    return _content((yield from _update(scope, request))).counts
+        return MapContent({}, {})
+    return content_of((yield from _update(scope, request)))
 
 
-def add(scope: Scope, key: bytes, name: Data, amount: int, ttl: Ttl) -> Steps[int]:
-    counts = yield from change(scope, key, add={name: amount}, ttl=ttl)
+def add(scope: Scope, key: bytes, name: Data, amount: int, ttl: Ttl) -> Steps[Count]:
+    content = yield from change(scope, key, add={name: amount}, ttl=ttl)
     # A retry that is recognised shows no count if the name has been removed since.
-    return next(iter(counts.values()), 0)
+    return count_of(content, next(iter(content.counts), ""))
 
 
 def clear(scope: Scope, key: bytes) -> Steps[None]:
@@ -72,15 +107,21 @@ def _update(scope: Scope, request: kv.UpdateRequest) -> Steps[kv.MapReply]:
     return send(scope, "Update", request, _route(scope, request.key, False))
 
 
+def hashed(scope: Scope) -> bytes:
+    """The bucket as it counts for the position of a map."""
+    return b"\xff" + scope.hashed
+
+
 def _route(scope: Scope, key: bytes, is_eventual: bool) -> tuple[str, ...]:
-    return scope.cluster.router.route(b"\xff" + scope.hashed, key, is_eventual)
+    return scope.cluster.router.route(hashed(scope), key, is_eventual)
 
 
-def _content(reply: kv.MapReply) -> MapContent:
+def content_of(reply: kv.MapReply) -> MapContent:
     content = MapContent({}, {})
     for entry in reply.entries:
+        name, expires_at = decode(entry.name), expiry(entry.expires_at_ms)
         if entry.HasField("count"):
-            content.counts[decode(entry.name)] = entry.count
+            content.counts[name], content.counts_expire_at[name] = entry.count, expires_at
         elif entry.HasField("value"):
-            content.fields[decode(entry.name)] = entry.value
+            content.fields[name], content.fields_expire_at[name] = entry.value, expires_at
     return content

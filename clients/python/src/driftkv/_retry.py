@@ -15,6 +15,7 @@ from typing import Any, Union
 from driftkv import _errors as errors
 from driftkv import _kv as kv
 from driftkv._cluster import LOG, Cluster, Scope
+from driftkv._link import HealthRequest
 from driftkv._status import Failure
 from driftkv._steps import Call, Metadata, Pause, Steps
 
@@ -26,22 +27,49 @@ _ATTEMPT_MIN = 0.25
 ATTEMPT_LEAST = 0.005
 _NOT_SERVING = (errors.NotReady, errors.ShuttingDown, errors.DeadlineExceeded)
 _UNWELL = (*_NOT_SERVING, errors.NoAnswer, errors.NotResponsible, errors.QuorumNotReached)
+_OUT_OF_TIME = (errors.DeadlineExceeded, errors.QuorumNotReached)
+# Half of the time left is always a little less than half of the timeout.
+_FAIR_SHARE = 0.95
 _WRITES = (kv.PutRequest, kv.DeleteRequest, kv.UpdateRequest)
+_KEYED = (kv.GetRequest, *_WRITES)
+_SERVING = 1
 # This one leaves the application's sequence of random numbers alone, and differs after a fork.
 _RANDOM = random.SystemRandom()
 
-Request = Union[kv.GetRequest, kv.PutRequest, kv.DeleteRequest, kv.UpdateRequest, kv.ListRequest]
+Keyed = Union[kv.GetRequest, kv.PutRequest, kv.DeleteRequest, kv.UpdateRequest]
+Request = Union[Keyed, kv.ListRequest, kv.RingRequest, HealthRequest]
 
 
 def pause(failures: int) -> float:
     """Between half and all of a time that doubles, so that clients do not return together."""
-    longest = min(_PAUSE_FIRST * (1 << min(failures - 1, 16)), _PAUSE_MAX)
+    longest = min(_PAUSE_FIRST * (1 << min(max(failures - 1, 0), 16)), _PAUSE_MAX)
     return _RANDOM.uniform(longest / 2, longest)
+
+
+def half(left: float) -> float:
+    """The time for one attempt, which leaves some for another node or another connection."""
+    return min(max(left / 2, _ATTEMPT_MIN), left)
 
 
 def node_timeout_ms(wait: float) -> int:
     """A little less than we wait, so that the node's account of what was missing is in time."""
     return max(int((wait - min(wait / 10, 0.05)) * 1000), 1)
+
+
+def blame(cluster: Cluster, address: str, failure: Failure, wait: float) -> None:
+    """Makes all calls avoid a node that is unwell. One caller's haste does not show that."""
+    LOG.debug("an attempt at %s has failed: %s", address, failure.message)
+    is_late = failure.is_silent or failure.kind in _OUT_OF_TIME
+    is_excused = failure.is_interrupted or (is_late and wait < cluster.fair_time * _FAIR_SHARE)
+    if failure.kind in _UNWELL and not is_excused:
+        cluster.router.on_failure(address, cluster.clock())
+
+
+def clearer(earlier: Failure | None, later: Failure) -> Failure:
+    """What a node has said tells more than a later silence."""
+    if earlier is None or later.kind is not errors.NoAnswer:
+        return later
+    return later if earlier.kind is errors.NoAnswer and not later.is_interrupted else earlier
 
 
 class Attempts:
@@ -65,23 +93,22 @@ class Attempts:
         """The node to ask now."""
         return self._route[self._index]
 
-    def timeout(self, left: float) -> float:
-        """Half of the time if there may be other nodes, so that this one does not use up all."""
+    def times(self, left: float) -> tuple[float, float]:
+        """The timeout of the next attempt, and its extension if there is no other node to try."""
         has_others = len(self._route) > 1 or self._was_discovering
-        return min(max(left / 2, _ATTEMPT_MIN), left) if has_others else left
+        wait = half(left)
+        return wait, 0.0 if has_others else left - wait
 
-    def after(self, failure: Failure, metadata: Metadata) -> bool:
+    def after(self, failure: Failure, wait: float, metadata: Metadata) -> bool:
         """Notes a failed attempt, prepares the next, and says whether that may help."""
         cluster, kind = self._cluster, failure.kind
-        LOG.debug("an attempt at %s has failed: %s", self.address, failure.message)
-        self.count += 1
+        blame(cluster, self.address, failure, wait)
         if failure.maybe_applied and isinstance(self._request, _WRITES):
             self._maybe_applied = self._request.is_retry = True
-        # What a node has said tells more than a later silence.
-        if kind is not errors.NoAnswer or self._clearest is None or self._clearest.kind is kind:
-            self._clearest = failure
-        if kind in _UNWELL:
-            cluster.router.on_failure(self.address, cluster.clock())
+        self._clearest = clearer(self._clearest, failure)
+        if failure.is_interrupted:
+            return True
+        self.count += 1
         self._add_new_nodes()
         if self.count > 1 or failure.is_silent or failure.is_unconnected or kind in _NOT_SERVING:
             self._index = (self._index + 1) % len(self._route)
@@ -90,7 +117,7 @@ class Attempts:
             return cluster.has_new_token(metadata)
         if kind is errors.Unsupported:
             return self._moves < len(self._route)
-        return issubclass(kind, errors.Unavailable) and not failure.is_over_quota
+        return failure.is_passing
 
     def _add_new_nodes(self) -> None:
         """The first requests of a client begin before it knows the ring."""
@@ -122,18 +149,20 @@ def send(
     while now < deadline:
         if now >= router.due_at:
             yield from cluster.start_chores()
-        wait = attempts.timeout(deadline - now)
-        if not isinstance(request, kv.ListRequest):
-            request.options.timeout_ms = node_timeout_ms(wait)
+        wait, extension = attempts.times(deadline - now)
+        if isinstance(request, _KEYED):
+            request.options.timeout_ms = node_timeout_ms(wait + extension)
         ca, metadata = cluster.access(now)
         if traceparent:
             metadata += (("traceparent", traceparent),)
-        outcome = yield Call(attempts.address, ca, method, request, wait, metadata)
+        outcome = yield Call(attempts.address, ca, method, request, wait, metadata, extension)
+        if method == "Check" and not isinstance(outcome, Failure) and outcome.value != _SERVING:
+            outcome = Failure(errors.NotReady, f"{attempts.address} does not serve")
         if not isinstance(outcome, Failure):
-            if method != "List" and outcome.layout_version > router.version_heard:
+            if isinstance(request, _KEYED) and outcome.layout_version > router.version_heard:
                 router.on_version(outcome.layout_version)
             return outcome
-        if not attempts.after(outcome, metadata):
+        if not attempts.after(outcome, wait, metadata):
             break
         seconds = pause(attempts.count)
         if cluster.clock() + seconds + ATTEMPT_LEAST >= deadline:

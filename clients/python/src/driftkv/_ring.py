@@ -11,11 +11,11 @@ from __future__ import annotations
 import hashlib
 import math
 import re
-import threading
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from driftkv import _kv as kv
+from driftkv._process import PROCESS
 
 ASK_TIMEOUT = 2.0
 _PAUSE_FIRST = 0.25
@@ -58,13 +58,12 @@ def position(bucket: bytes, key: bytes) -> int:
 
 
 class Router:
-    """Threads share it. Changes take the lock, and requests read without it."""
+    """Threads share it. Changes take the lock of the process, and requests read without it."""
 
     def __init__(self, given: Sequence[str], zone: str, is_routing: bool) -> None:
         self._given = tuple(given)
         self._zone = zone
         self._is_routing = is_routing
-        self._lock = threading.Lock()
         self._ring: _Ring | None = None
         self._routes: dict[int, tuple[str, ...]] = {}
         self._is_wanted = True
@@ -125,14 +124,14 @@ class Router:
 
     def on_version(self, version: int) -> None:
         """A reply has shown a later layout than any before it."""
-        with self._lock:
+        with PROCESS.lock:
             self.version_heard = max(version, self.version_heard)
             self._is_wanted |= version > self._version
             self._schedule()
 
     def on_failure(self, address: str, now: float) -> None:
         """Avoids a node until it answers a probe. A given address is only tried later."""
-        with self._lock:
+        with PROCESS.lock:
             self._given = tuple(sorted(self._given, key=lambda given: given == address))
             for member in self._members():
                 if member.address == address and member.is_usable:
@@ -142,7 +141,7 @@ class Router:
 
     def take_chores(self, now: float) -> tuple[tuple[str, ...], list[Member]]:
         """The addresses to ask for the ring, if that is due, and the members to probe."""
-        with self._lock:
+        with PROCESS.lock:
             sources: tuple[str, ...] = ()
             if self._is_wanted and now >= self._fetch_at:
                 sources = tuple(dict.fromkeys([*self._given, *self.route(b"", None, False)]))
@@ -155,7 +154,7 @@ class Router:
 
     def on_fetched(self, reply: kv.RingReply | None, now: float) -> None:
         """Takes the ring from one of the sources. `None` says that none has given one."""
-        with self._lock:
+        with PROCESS.lock:
             if reply is not None and _is_whole(reply):
                 self._adopt(reply)
                 self._is_wanted = self._version < self.version_heard
@@ -167,14 +166,14 @@ class Router:
 
     def on_unsupported(self, now: float) -> None:
         """The nodes have no ring to give. A failure or a version will show that they changed."""
-        with self._lock:
+        with PROCESS.lock:
             self._is_wanted, self._fetch_at = False, now + _PAUSE_FIRST
             self.is_discovering = False
             self._schedule()
 
     def on_probed(self, member: Member, reply: kv.RingReply | None, now: float) -> None:
         """Takes what has answered at a member's own address, if anything has."""
-        with self._lock:
+        with PROCESS.lock:
             member.is_probed = True
             expected = (member.cluster_id, member.name)
             if reply is not None and (reply.cluster_id, reply.answered_by) == expected:

@@ -54,6 +54,13 @@ class Failure:
     is_silent: bool = False
     is_unconnected: bool = False
     is_over_quota: bool = False
+    is_interrupted: bool = False
+    """The client itself has ended the attempt, so it says nothing about the node."""
+
+    @property
+    def is_passing(self) -> bool:
+        """Whether the same request may succeed later."""
+        return issubclass(self.kind, errors.Unavailable) and not self.is_over_quota
 
     def error(self, maybe_applied: bool) -> errors.Error:
         """The exception for a call that ends with this, given the outcomes of all its attempts."""
@@ -63,6 +70,13 @@ class Failure:
 
 
 CLOSED = Failure(errors.Closed, "the client is closed")
+_REPLACED = "the connection was closed for a fork, or replaced by a faster one"
+INTERRUPTED = Failure(errors.NoAnswer, _REPLACED, True, is_interrupted=True)
+POSTPONED = Failure(errors.NoAnswer, _REPLACED, False, is_interrupted=True)
+
+
+def silence(address: str) -> Failure:
+    return Failure(errors.NoAnswer, f"no answer from {address} in time", True, is_silent=True)
 
 
 def from_node(error: kv.Error, unknown: type[errors.Error] = errors.Error) -> Failure:
@@ -100,7 +114,7 @@ def from_status(
     # The server watches our deadline too, and cancels the call if its timer comes first.
     has_expired = code is StatusCode.CANCELLED and details == "Timeout expired"
     if code is StatusCode.DEADLINE_EXCEEDED or has_expired:
-        return Failure(errors.NoAnswer, f"no answer from {address} in time", True, is_silent=True)
+        return silence(address)
     is_unconnected = code is StatusCode.UNAVAILABLE and details.startswith(_UNCONNECTED)
     message = f"no answer from {address}: {details}{_advice(details)}"
     return Failure(errors.NoAnswer, message, not is_unconnected, is_unconnected=is_unconnected)

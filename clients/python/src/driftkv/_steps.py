@@ -22,9 +22,11 @@ class Call(NamedTuple):
     address: str
     ca: bytes | None
     method: str
-    request: object
+    request: Any
     timeout: float
     metadata: Metadata
+    extension: float = 0.0
+    """It gets this much more time if its connection has answered a probe or another call."""
 
 
 class Sessions(NamedTuple):
@@ -33,7 +35,10 @@ class Sessions(NamedTuple):
     requests: dict[str, list[kv.SessionRequest]]
     ca: bytes | None
     timeout: float
+    """How long a Session may go without a reply."""
     metadata: Metadata
+    extension: float = 0.0
+    """It gets this much more time for each reply once its connection has answered."""
 
 
 class Answers(NamedTuple):
@@ -41,6 +46,8 @@ class Answers(NamedTuple):
 
     replies: list[kv.SessionReply]
     failure: Failure | None
+    age: float = 0.0
+    """How many seconds ago the last reply came."""
 
 
 class Pause(NamedTuple):

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import Any, Literal
 
 from driftkv import _kv as kv
 from driftkv._arguments import Data, Ttl, decode, encode, ttl_ms
@@ -28,6 +28,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _PAGE_TIMEOUTS = 3
 
 Callback = Callable[[Any], object]
+Kinds = Literal["values", "maps", "both"]
 
 
 @dataclass(frozen=True)
@@ -81,13 +82,19 @@ def get(scope: Scope, key: Data, merge: Callback | None) -> Steps[bytes | None]:
 
 
 def siblings(scope: Scope, key: Data) -> Steps[Versions]:
-    reply = yield from _read(scope, get_request(scope, encode("a key", key)))
-    times = [sibling.expires_at_ms for sibling in reply.siblings]
+    return versions((yield from _read(scope, get_request(scope, encode("a key", key)))))
+
+
+def versions(reply: kv.GetReply) -> Versions:
     return Versions(
         [sibling.value for sibling in reply.siblings],
-        [_EPOCH + timedelta(milliseconds=at) if at else None for at in times],
+        [expiry(sibling.expires_at_ms) for sibling in reply.siblings],
         reply.context,
     )
+
+
+def expiry(at_ms: int) -> datetime | None:
+    return _EPOCH + timedelta(milliseconds=at_ms) if at_ms else None
 
 
 def put_request(scope: Scope, key: Data, value: Data, life_ms: int | None) -> kv.PutRequest:
@@ -208,8 +215,11 @@ def _life_left_ms(read: kv.GetReply) -> int | None:
 class Listing:
     """Walks over the pages of a bucket. Keys have the type of the prefix."""
 
-    def __init__(self, scope: Scope, prefix: Data, with_values: bool) -> None:
+    def __init__(
+        self, scope: Scope, prefix: Data, with_values: bool = False, kinds: Kinds = "values"
+    ) -> None:
         self._scope = scope
+        self._kinds = kinds
         self._is_text = isinstance(prefix, str)
         self._request = kv.ListRequest(
             bucket=scope.bucket,
@@ -217,7 +227,7 @@ class Listing:
             r=scope.settings.r,
             with_values=with_values,
             # Without this, a node refuses to list the values of a bucket that has maps.
-            with_maps=with_values,
+            with_maps=with_values or kinds != "values",
         )
         self.has_more = True
 
@@ -228,7 +238,8 @@ class Listing:
         reply: kv.ListReply = yield from send(scope, "List", request, nodes, deadline)
         request.page_token, self.has_more = reply.next_page_token, bool(reply.next_page_token)
         # A node that does not know the field `prefix` returns all keys.
-        return [key for key in reply.keys if not key.is_map and key.key.startswith(request.prefix)]
+        found = (key for key in reply.keys if key.key.startswith(request.prefix))
+        return [key for key in found if self._kinds in ("both", "maps" if key.is_map else "values")]
 
     def key(self, listed: kv.ListedKey) -> Data:
         return decode(listed.key) if self._is_text else listed.key

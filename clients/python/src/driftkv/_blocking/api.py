@@ -10,11 +10,12 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Optional, overload
 
-from driftkv import _many, _maps, _values
+from driftkv import _health, _many, _values, _watch
 from driftkv._arguments import TIMEOUT_DEFAULT, Data, Duration, Key, Options, Settings, Ttl, encode
-from driftkv._blocking.transport import Transport
+from driftkv._blocking.views import Counter, Map, Set
+from driftkv._blocking.watch import Watch
 from driftkv._cluster import Cluster, Scope
-from driftkv._maps import MapContent
+from driftkv._transport import Transport
 from driftkv._values import Versions
 
 if TYPE_CHECKING:
@@ -48,7 +49,7 @@ def connect(
         InvalidArgument: An address is malformed, or the credentials cannot be read.
     """
     settings = Settings().updated({"timeout": timeout})
-    return Client(Cluster(address, credentials, zone, routing), settings)
+    return Client(Cluster(address, credentials, zone, routing, settings.timeout), settings)
 
 
 class Client:
@@ -63,8 +64,21 @@ class Client:
         """Returns a handle whose calls have these options. A bucket needs no declaration."""
         return Bucket(self._transport, Scope.of(self._cluster, name, self._settings).using(options))
 
+    def ping(self, **options: Unpack[Options]) -> None:
+        """Returns once a node says that it serves, and accepts the credentials.
+
+        Raises:
+            Unavailable: No node has said so within the timeout.
+            Unauthenticated: The credentials are missing or refused.
+        """
+        scope = Scope.of(self._cluster, "default", self._settings).using(options)
+        self._transport.run(_health.ping(scope))
+
     def close(self) -> None:
-        """Closes the connections. Attempts that are under way end first, and none begins."""
+        """Closes the connections. Attempts that are under way end first, and none begins.
+
+        Watches end at once, with `Closed`.
+        """
         self._transport.close()
 
     def __enter__(self) -> Self:
@@ -106,6 +120,11 @@ class Bucket:
     def siblings(self, key: Data, **options: Unpack[Options]) -> Versions:
         """Returns all values of a key with their expiries, and the context that covers them."""
         return self._transport.run(_values.siblings(self._scope.using(options), key))
+
+    def watch(self, key: Data, **options: Unpack[Options]) -> Watch[Versions]:
+        """Yields what `siblings` returns, at once and after each change."""
+        watching = _watch.of_value(self._scope.using(options), encode("a key", key))
+        return Watch(self._transport, watching)
 
     def put(
         self,
@@ -206,10 +225,21 @@ class Bucket:
                 if value is not None:
                     yield listing.key(listed), value
 
+    @overload
+    def maps(self, prefix: str = "", **options: Unpack[Options]) -> Iterator[str]: ...
+    @overload
+    def maps(self, prefix: bytes, **options: Unpack[Options]) -> Iterator[bytes]: ...
+    def maps(self, prefix: Data = "", **options: Unpack[Options]) -> Iterator[Any]:
+        """Yields the keys of the maps, counters and sets, as `keys` does for the values."""
+        listing = _values.Listing(self._scope.using(options), prefix, kinds="maps")
+        while listing.has_more:
+            for listed in self._transport.run(listing.next_page()):
+                yield listing.key(listed)
+
     def get_many(
         self, keys: Iterable[Key], *, merge: Merge | None = None, **options: Unpack[Options]
     ) -> dict[Key, bytes | None]:
-        """Returns what `get` does for each key. The timeout applies to each 1,000 keys.
+        """Returns what `get` does for each key. The timeout begins anew with each reply.
 
         Raises:
             Incomplete: Some keys have failed. It has their errors, and the other results.
@@ -223,12 +253,27 @@ class Bucket:
         ttl: Ttl = None,
         **options: Unpack[Options],
     ) -> None:
-        """Does a `put` for each key, in no transaction. The timeout applies to each 1,000 keys.
+        """Does a `put` for each key, in no transaction. The timeout begins anew with each reply.
 
         Raises:
             Incomplete: Some keys have failed. It has their errors, and the others are written.
         """
         self._transport.run(_many.put_many(self._scope.using(options), pairs, ttl))
+
+    def delete_many(self, keys: Iterable[Data], **options: Unpack[Options]) -> None:
+        """Does a `delete` for each key, in no transaction, and with the timeout of `put_many`.
+
+        Raises:
+            Incomplete: Some keys have failed. It has their errors, and the others are deleted.
+        """
+        self._transport.run(_many.delete_many(self._scope.using(options), keys))
+
+    def clear(self, prefix: Data = "", **options: Unpack[Options]) -> int:
+        """Deletes all values and maps whose keys have the prefix, and returns their number.
+
+        It is not atomic, so what is written meanwhile may stay. After an error, call it again.
+        """
+        return self._transport.run(_many.clear(self._scope.using(options), prefix))
 
     def map(self, key: Data) -> Map:
         """Returns a handle of the map at a key. It has nothing to do with the key's value."""
@@ -244,95 +289,3 @@ class Bucket:
 
     def __repr__(self) -> str:
         return f"<driftkv.Bucket {self.name!r}>"
-
-
-class _View:
-    def __init__(self, transport: Transport, scope: Scope, key: Data) -> None:
-        self._transport = transport
-        self._scope = scope
-        self._key = encode("a key", key)
-
-    def clear(self, **options: Unpack[Options]) -> None:
-        """Removes everything, also what has arrived since you last read it."""
-        self._transport.run(_maps.clear(self._scope.using(options), self._key))
-
-    def __repr__(self) -> str:
-        return f"<driftkv.{type(self).__name__} {self._key!r} in {self._scope.bucket!r}>"
-
-
-class Map(_View):
-    """Fields and counters by name. Concurrent changes are all kept, so there are no siblings."""
-
-    def get(self, **options: Unpack[Options]) -> MapContent:
-        """Returns the fields and the counts. A map that does not exist has none."""
-        return self._transport.run(_maps.get(self._scope.using(options), self._key))
-
-    def add(
-        self, name: Data, amount: int = 1, *, ttl: Ttl = None, **options: Unpack[Options]
-    ) -> int:
-        """Adds to a counter, and returns its count. `ttl` applies only to a new counter.
-
-        Without a leader, that count may lack concurrent increments.
-        """
-        return self._transport.run(
-            _maps.add(self._scope.using(options), self._key, name, amount, ttl)
-        )
-
-    def put(self, name: Data, value: Data, *, ttl: Ttl = None, **options: Unpack[Options]) -> None:
-        """Replaces a field."""
-        self.change(put={name: value}, ttl=ttl, **options)
-
-    def remove(self, *names: Data, **options: Unpack[Options]) -> None:
-        """Removes the fields and the counters of these names."""
-        self.change(remove=names, **options)
-
-    def change(
-        self,
-        *,
-        put: Mapping[Any, Data] | None = None,
-        add: Mapping[Any, int] | None = None,
-        remove: Iterable[Data] = (),
-        ttl: Ttl = None,
-        **options: Unpack[Options],
-    ) -> dict[str, int]:
-        """Makes changes together, each to another name. Returns the counts that it added to."""
-        scope = self._scope.using(options)
-        return self._transport.run(
-            _maps.change(scope, self._key, put=put, add=add, remove=remove, ttl=ttl)
-        )
-
-
-class Counter(_View):
-    """One number, which keeps all concurrent increments."""
-
-    def get(self, **options: Unpack[Options]) -> int:
-        """Returns the count. It is 0 if the counter does not exist."""
-        content = self._transport.run(_maps.get(self._scope.using(options), self._key))
-        return content.counts.get("", 0)
-
-    def add(self, amount: int = 1, *, ttl: Ttl = None, **options: Unpack[Options]) -> int:
-        """Adds to the counter, and returns its count. `ttl` applies only if it is new.
-
-        Without a leader, that count may lack concurrent increments.
-        """
-        return self._transport.run(
-            _maps.add(self._scope.using(options), self._key, b"", amount, ttl)
-        )
-
-
-class Set(_View):
-    """A set of names. A member that is added while it is being removed stays."""
-
-    def get(self, **options: Unpack[Options]) -> set[str]:
-        """Returns the members."""
-        content = self._transport.run(_maps.get(self._scope.using(options), self._key))
-        return set(content.fields)
-
-    def add(self, *members: Data, ttl: Ttl = None, **options: Unpack[Options]) -> None:
-        """Adds members, or renews their time to live."""
-        scope, fields = self._scope.using(options), dict.fromkeys(members, b"")
-        self._transport.run(_maps.change(scope, self._key, put=fields, ttl=ttl))
-
-    def remove(self, *members: Data, **options: Unpack[Options]) -> None:
-        """Removes members. Those that the set lacks are no error."""
-        self._transport.run(_maps.change(self._scope.using(options), self._key, remove=members))

@@ -10,12 +10,13 @@ import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Optional, Union, overload
 
-from driftkv import _many, _maps, _values
+from driftkv import _health, _many, _values, _watch
 from driftkv._arguments import TIMEOUT_DEFAULT, Data, Duration, Key, Options, Settings, Ttl, encode
 from driftkv._cluster import Cluster, Scope
-from driftkv._maps import MapContent
 from driftkv._values import Versions
 from driftkv.aio._transport import Transport
+from driftkv.aio._views import Counter, Map, Set
+from driftkv.aio._watch import Watch
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -48,7 +49,7 @@ def connect(
         InvalidArgument: An address is malformed, or the credentials cannot be read.
     """
     settings = Settings().updated({"timeout": timeout})
-    return Client(Cluster(address, credentials, zone, routing), settings)
+    return Client(Cluster(address, credentials, zone, routing, settings.timeout), settings)
 
 
 class Client:
@@ -63,8 +64,21 @@ class Client:
         """Returns a handle whose calls have these options. A bucket needs no declaration."""
         return Bucket(self._transport, Scope.of(self._cluster, name, self._settings).using(options))
 
+    async def ping(self, **options: Unpack[Options]) -> None:
+        """Returns once a node says that it serves, and accepts the credentials.
+
+        Raises:
+            Unavailable: No node has said so within the timeout.
+            Unauthenticated: The credentials are missing or refused.
+        """
+        scope = Scope.of(self._cluster, "default", self._settings).using(options)
+        await self._transport.run(_health.ping(scope))
+
     async def close(self) -> None:
-        """Closes the connections. Attempts that are under way end first, and none begins."""
+        """Closes the connections. Attempts that are under way end first, and none begins.
+
+        Watches end at once, with `Closed`.
+        """
         await self._transport.close()
 
     async def __aenter__(self) -> Self:
@@ -106,6 +120,11 @@ class Bucket:
     async def siblings(self, key: Data, **options: Unpack[Options]) -> Versions:
         """Returns all values of a key with their expiries, and the context that covers them."""
         return await self._transport.run(_values.siblings(self._scope.using(options), key))
+
+    def watch(self, key: Data, **options: Unpack[Options]) -> Watch[Versions]:
+        """Yields what `siblings` returns, at once and after each change."""
+        watching = _watch.of_value(self._scope.using(options), encode("a key", key))
+        return Watch(self._transport, watching)
 
     async def put(
         self,
@@ -206,10 +225,21 @@ class Bucket:
                 if value is not None:
                     yield listing.key(listed), value
 
+    @overload
+    def maps(self, prefix: str = "", **options: Unpack[Options]) -> AsyncIterator[str]: ...
+    @overload
+    def maps(self, prefix: bytes, **options: Unpack[Options]) -> AsyncIterator[bytes]: ...
+    async def maps(self, prefix: Data = "", **options: Unpack[Options]) -> AsyncIterator[Any]:
+        """Yields the keys of the maps, counters and sets, as `keys` does for the values."""
+        listing = _values.Listing(self._scope.using(options), prefix, kinds="maps")
+        while listing.has_more:
+            for listed in await self._transport.run(listing.next_page()):
+                yield listing.key(listed)
+
     async def get_many(
         self, keys: Iterable[Key], *, merge: Merge | None = None, **options: Unpack[Options]
     ) -> dict[Key, bytes | None]:
-        """Returns what `get` does for each key. The timeout applies to each 1,000 keys.
+        """Returns what `get` does for each key. The timeout begins anew with each reply.
 
         Raises:
             Incomplete: Some keys have failed. It has their errors, and the other results.
@@ -223,12 +253,27 @@ class Bucket:
         ttl: Ttl = None,
         **options: Unpack[Options],
     ) -> None:
-        """Does a `put` for each key, in no transaction. The timeout applies to each 1,000 keys.
+        """Does a `put` for each key, in no transaction. The timeout begins anew with each reply.
 
         Raises:
             Incomplete: Some keys have failed. It has their errors, and the others are written.
         """
         await self._transport.run(_many.put_many(self._scope.using(options), pairs, ttl))
+
+    async def delete_many(self, keys: Iterable[Data], **options: Unpack[Options]) -> None:
+        """Does a `delete` for each key, in no transaction, and with the timeout of `put_many`.
+
+        Raises:
+            Incomplete: Some keys have failed. It has their errors, and the others are deleted.
+        """
+        await self._transport.run(_many.delete_many(self._scope.using(options), keys))
+
+    async def clear(self, prefix: Data = "", **options: Unpack[Options]) -> int:
+        """Deletes all values and maps whose keys have the prefix, and returns their number.
+
+        It is not atomic, so what is written meanwhile may stay. After an error, call it again.
+        """
+        return await self._transport.run(_many.clear(self._scope.using(options), prefix))
 
     def map(self, key: Data) -> Map:
         """Returns a handle of the map at a key. It has nothing to do with the key's value."""
@@ -244,99 +289,3 @@ class Bucket:
 
     def __repr__(self) -> str:
         return f"<driftkv.aio.Bucket {self.name!r}>"
-
-
-class _View:
-    def __init__(self, transport: Transport, scope: Scope, key: Data) -> None:
-        self._transport = transport
-        self._scope = scope
-        self._key = encode("a key", key)
-
-    async def clear(self, **options: Unpack[Options]) -> None:
-        """Removes everything, also what has arrived since you last read it."""
-        await self._transport.run(_maps.clear(self._scope.using(options), self._key))
-
-    def __repr__(self) -> str:
-        return f"<driftkv.aio.{type(self).__name__} {self._key!r} in {self._scope.bucket!r}>"
-
-
-class Map(_View):
-    """Fields and counters by name. Concurrent changes are all kept, so there are no siblings."""
-
-    async def get(self, **options: Unpack[Options]) -> MapContent:
-        """Returns the fields and the counts. A map that does not exist has none."""
-        return await self._transport.run(_maps.get(self._scope.using(options), self._key))
-
-    async def add(
-        self, name: Data, amount: int = 1, *, ttl: Ttl = None, **options: Unpack[Options]
-    ) -> int:
-        """Adds to a counter, and returns its count. `ttl` applies only to a new counter.
-
-        Without a leader, that count may lack concurrent increments.
-        """
-        return await self._transport.run(
-            _maps.add(self._scope.using(options), self._key, name, amount, ttl)
-        )
-
-    async def put(
-        self, name: Data, value: Data, *, ttl: Ttl = None, **options: Unpack[Options]
-    ) -> None:
-        """Replaces a field."""
-        await self.change(put={name: value}, ttl=ttl, **options)
-
-    async def remove(self, *names: Data, **options: Unpack[Options]) -> None:
-        """Removes the fields and the counters of these names."""
-        await self.change(remove=names, **options)
-
-    async def change(
-        self,
-        *,
-        put: Mapping[Any, Data] | None = None,
-        add: Mapping[Any, int] | None = None,
-        remove: Iterable[Data] = (),
-        ttl: Ttl = None,
-        **options: Unpack[Options],
-    ) -> dict[str, int]:
-        """Makes changes together, each to another name. Returns the counts that it added to."""
-        scope = self._scope.using(options)
-        return await self._transport.run(
-            _maps.change(scope, self._key, put=put, add=add, remove=remove, ttl=ttl)
-        )
-
-
-class Counter(_View):
-    """One number, which keeps all concurrent increments."""
-
-    async def get(self, **options: Unpack[Options]) -> int:
-        """Returns the count. It is 0 if the counter does not exist."""
-        content = await self._transport.run(_maps.get(self._scope.using(options), self._key))
-        return content.counts.get("", 0)
-
-    async def add(self, amount: int = 1, *, ttl: Ttl = None, **options: Unpack[Options]) -> int:
-        """Adds to the counter, and returns its count. `ttl` applies only if it is new.
-
-        Without a leader, that count may lack concurrent increments.
-        """
-        return await self._transport.run(
-            _maps.add(self._scope.using(options), self._key, b"", amount, ttl)
-        )
-
-
-class Set(_View):
-    """A set of names. A member that is added while it is being removed stays."""
-
-    async def get(self, **options: Unpack[Options]) -> set[str]:
-        """Returns the members."""
-        content = await self._transport.run(_maps.get(self._scope.using(options), self._key))
-        return set(content.fields)
-
-    async def add(self, *members: Data, ttl: Ttl = None, **options: Unpack[Options]) -> None:
-        """Adds members, or renews their time to live."""
-        scope, fields = self._scope.using(options), dict.fromkeys(members, b"")
-        await self._transport.run(_maps.change(scope, self._key, put=fields, ttl=ttl))
-
-    async def remove(self, *members: Data, **options: Unpack[Options]) -> None:
-        """Removes members. Those that the set lacks are no error."""
-        await self._transport.run(
-            _maps.change(self._scope.using(options), self._key, remove=members)
-        )

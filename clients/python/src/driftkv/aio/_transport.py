@@ -1,7 +1,7 @@
-"""Runs the steps of calls in the caller's task, and chores in tasks of their own.
+"""Runs the steps of calls in the caller's task, while threads wait for the network.
 
-A channel belongs to one event loop. So a transport opens its channels in each loop that uses it,
-and closes them when that loop shuts down.
+It holds nothing that belongs to an event loop. So all loops share the connections, a loop may end
+in any way, and the chores go on between loops.
 """
 
 from __future__ import annotations
@@ -9,64 +9,24 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
-from collections.abc import AsyncGenerator
-from typing import Any
+import math
 
-import grpc
-
-from driftkv import _kv as kv
+from driftkv import _transport
 from driftkv._cluster import Cluster
-from driftkv._links import Links, refuse_if_forked
-from driftkv._status import CLOSED, Failure, from_status
-from driftkv._steps import Answers, Call, Effect, Invoke, Pause, Sessions, Steps, T
+from driftkv._process import PROCESS
+from driftkv._steps import Effect, Invoke, Steps, T
+from driftkv._waiting import Stop
 
 
 class Transport:
     """Tasks may share it, also those of different loops."""
 
     def __init__(self, cluster: Cluster) -> None:
-        self._cluster = cluster
-        self._loops: dict[asyncio.AbstractEventLoop, _InLoop] = {}
-        self._is_closed = False
+        self._threads = _transport.Transport(cluster)
 
-    async def run(self, steps: Steps[T]) -> T:
-        refuse_if_forked()
-        loop = asyncio.get_running_loop()
-        here = self._loops.get(loop)
-        if here is None:
-            here = self._loops[loop] = _InLoop(self._cluster)
-            here.finalizer = _close_at_shutdown(self._loops, loop)
-            await here.finalizer.asend(None)
-        if self._is_closed:
-            await here.close()
-        return await here.run(steps, True)
-
-    async def close(self) -> None:
-        self._is_closed = True
-        if here := self._loops.get(asyncio.get_running_loop()):
-            await here.close()
-
-
-async def _close_at_shutdown(
-    loops: dict[asyncio.AbstractEventLoop, _InLoop], loop: asyncio.AbstractEventLoop
-) -> AsyncGenerator[None, None]:
-    """A loop closes its asynchronous generators when it shuts down, or when they are garbage."""
-    try:
-        yield
-    finally:
-        await loops.pop(loop).close()
-
-
-class _InLoop:
-    """The connections and chores of one client in one loop."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self._cluster = cluster
-        self._links: Links[grpc.aio.Channel] = Links(grpc.aio)
-        self._chores: set[asyncio.Task[None]] = set()
-        self.finalizer: AsyncGenerator[None, None] | None = None
-
-    async def run(self, steps: Steps[T], is_user: bool) -> T:
+    async def run(self, steps: Steps[T], stop: Stop | None = None) -> T:
+        """Returns the result of the steps, or raises `Stopped` as soon as `stop` is set."""
+        PROCESS.check()
         outcome = None
         while True:
             try:
@@ -74,92 +34,45 @@ class _InLoop:
             except StopIteration as end:
                 result: T = end.value
                 return result
-            if isinstance(effect, Call):
-                outcome = await self._call(effect, is_user)
-            else:
-                outcome = await self._perform(effect)
+            outcome = await self._perform(effect, stop)
 
     async def close(self) -> None:
-        self._links.close()
-        for chore in self._chores:
-            chore.cancel()
-        await self._close_unused()
-        if self._chores:
-            await asyncio.wait(self._chores)
+        # This waits for our own threads, which end at once, and never for a node.
+        self._threads.close()
 
-    async def _perform(self, effect: Effect) -> Any:
-        if isinstance(effect, Sessions):
-            return await asyncio.gather(
-                *(self._session(address, effect) for address in effect.requests)
-            )
+    async def _perform(self, effect: Effect, stop: Stop | None) -> object:
         if isinstance(effect, Invoke):
             result = effect.function(effect.argument)
             return await result if inspect.isawaitable(result) else result
-        if isinstance(effect, Pause):
-            await asyncio.sleep(effect.seconds)
-        elif not isinstance(effect, Call) and not self._links.is_closed:
-            task = asyncio.create_task(self._do(effect.chore), name="driftkv-ring")
-            self._chores.add(task)
-            task.add_done_callback(self._chores.discard)
-        return None
+        alarm = _Alarm()
+        operation = self._threads.begin(effect, alarm.wake)
+        with contextlib.closing(operation.naps(alarm.wake, stop)) as naps:
+            for seconds in naps:
+                await alarm.sleep(seconds)
+        return operation.outcome
 
-    async def _do(self, chore: Steps[None]) -> None:
-        self._links.begin_chore()
+
+class _Alarm:
+    """Wakes one task from any thread."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._woken: asyncio.Future[None] | None = None
+
+    def wake(self) -> None:
+        # The loop may have been closed while the call was under way.
+        with contextlib.suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(self._ring)
+
+    async def sleep(self, seconds: float) -> None:
+        self._woken = self._loop.create_future()
+        timer = None if seconds == math.inf else self._loop.call_later(seconds, self._ring)
         try:
-            await self.run(chore, False)
+            await self._woken
         finally:
-            self._links.end_chore(self._cluster.router.addresses())
-            await self._close_unused()
+            if timer is not None:
+                timer.cancel()
 
-    async def _call(self, call: Call, is_user: bool) -> Any:
-        link = self._links.acquire(call.address, call.ca, is_user)
-        if link is None:
-            return CLOSED
-        is_unconnected = False
-        try:
-            return await link.unary[call.method](
-                call.request, timeout=call.timeout, metadata=call.metadata
-            )
-        except grpc.aio.AioRpcError as error:
-            failure = _failure(call.address, error)
-            is_unconnected = failure.is_unconnected
-            return failure
-        finally:
-            self._links.release(link, is_user, is_unconnected)
-            if self._links.unused:
-                await self._close_unused()
-
-    async def _session(self, address: str, effect: Sessions) -> Answers:
-        link = self._links.acquire(address, effect.ca, True)
-        if link is None:
-            return Answers([], CLOSED)
-        replies, failure = [], None
-        call = link.session(timeout=effect.timeout, metadata=effect.metadata)
-        writer = asyncio.create_task(_write(call, effect.requests[address]))
-        try:
-            async for reply in call:
-                replies.append(reply)
-        except grpc.aio.AioRpcError as error:
-            failure = _failure(address, error)
-        finally:
-            call.cancel()
-            writer.cancel()
-            self._links.release(link, True, failure is not None and failure.is_unconnected)
-            await self._close_unused()
-        return Answers(replies, failure)
-
-    async def _close_unused(self) -> None:
-        for channel in self._links.take_unused():
-            await channel.close(None)
-
-
-async def _write(call: Any, requests: list[kv.SessionRequest]) -> None:
-    # If the stream has ended, its reader learns why.
-    with contextlib.suppress(grpc.aio.BaseError, asyncio.InvalidStateError, grpc.RpcError):
-        for request in requests:
-            await call.write(request)
-        await call.done_writing()
-
-
-def _failure(address: str, error: grpc.aio.AioRpcError) -> Failure:
-    return from_status(address, error.code(), error.details(), error.trailing_metadata())
+    def _ring(self) -> None:
+        if self._woken is not None and not self._woken.done():
+            self._woken.set_result(None)
