@@ -32,7 +32,11 @@ def programs(packages: Path, port: int) -> Iterator[Programs]:
 
         @cache
         def of(language: str) -> Commands:
-            project = stack.enter_context(installed(language, "package", packages))
-            return project.build([block.at(port) for block in blocks_of(language)])
+            # A build that fails must free the project's lock, or the next test would wait for it.
+            with ExitStack() as attempt:
+                project = attempt.enter_context(installed(language, "package", packages))
+                commands = project.build([block.at(port) for block in blocks_of(language)])
+                stack.push(attempt.pop_all())
+                return commands
 
         yield of

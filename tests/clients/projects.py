@@ -8,6 +8,7 @@ translate only what has changed.
 """
 
 import fcntl
+import json
 import os
 import shutil
 import sys
@@ -20,7 +21,7 @@ from harness import ROOT, environment, run
 from manual import Block, blocks_of
 
 Commands = dict[str, list[str | Path]]
-"""The command that runs each example, by the name of its block."""
+"""The command that runs each program or file of tests, by the name of its block."""
 Programs = Callable[[str], Commands]
 """Gives the commands for the examples of a language."""
 
@@ -57,7 +58,14 @@ class Python(Project):
 
     def build(self, blocks: Sequence[Block]) -> Commands:
         python = self.folder / ".venv/bin/python"
-        return {block.name: [python, self.write(f"{block.name}.py", block)] for block in blocks}
+        if any(block.is_test for block in blocks):
+            versions = ROOT / "tests/clients/requirements.txt"
+            self.run(python, "-m", "pip", "install", f"--constraint={versions}", "pytest")
+        commands: Commands = {}
+        for block in blocks:
+            runner = ["-m", "pytest", f"--rootdir={self.folder}"] if block.is_test else []
+            commands[block.name] = [python, *runner, self.write(f"{block.name}.py", block)]
+        return commands
 
 
 class Go(Project):
@@ -70,16 +78,28 @@ class Go(Project):
         # Without the paths, both projects share what is compiled.
         flags = "-modcacherw -trimpath -buildvcs=false"
         self.env |= {"GOMODCACHE": str(modules), "GOFLAGS": flags}
+        # Its index of modules would still list the packages of that client.
+        self.env["GODEBUG"] = "goindex=0"
         # Go would also look for the module at the host in its name, which is not ours.
         proxies = self.run("go", "env", "GOPROXY").strip().split(",")
         self.env["GOPROXY"] = ",".join(proxy for proxy in proxies if proxy != "direct")
         self.run("go", "mod", "init", "example.com/shop")
 
     def build(self, blocks: Sequence[Block]) -> Commands:
+        commands: Commands = {}
         for block in blocks:
-            self.write(f"cmd/{block.name}/main.go", block)
+            program = self.folder / "bin" / block.name
+            if block.is_test:
+                package = f"./tests/{block.name}"
+                self.write(f"{package}/shop_test.go", block)
+                # vet would analyse all dependencies first.
+                self.run("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program, package)
+                commands[block.name] = [program, "-test.v"]
+            else:
+                self.write(f"cmd/{block.name}/main.go", block)
+                commands[block.name] = [program]
         self.run("go", "build", "-ldflags=-s -w", "-o", "bin/", "./cmd/...")
-        return {block.name: [self.folder / "bin" / block.name] for block in blocks}
+        return commands
 
 
 class Rust(Project):
@@ -106,13 +126,14 @@ class Rust(Project):
     def build(self, blocks: Sequence[Block]) -> Commands:
         (self.folder / "src/main.rs").unlink()
         for block in blocks:
-            self.write(f"src/bin/{block.name}.rs", block)
-        self.run("cargo", "build", "--quiet", "--bins")
+            self.write(f"{'tests' if block.is_test else 'src/bin'}/{block.name}.rs", block)
+        # `cargo test` would compile each program once more, to look for tests in it.
+        targets = ["--bins", *(f"--test={block.name}" for block in blocks if block.is_test)]
+        said = self.run("cargo", "build", "--message-format=json-render-diagnostics", *targets)
+        messages = [json.loads(line) for line in said.splitlines()]
+        built = {it["target"]["name"]: it["executable"] for it in messages if it.get("executable")}
         # The other project has programs of the same names.
-        return {
-            block.name: [shutil.copy(self.target / "debug" / block.name, self.folder)]
-            for block in blocks
-        }
+        return {block.name: [shutil.copy(built[block.name], self.folder)] for block in blocks}
 
 
 @contextmanager
