@@ -149,7 +149,10 @@ impl Watches {
             let (get, record) = (group.get.clone(), store.id_of(&group.get.key.storage_key()));
             if group.is_empty() {
                 self.remove_group(number);
-            } else if !group.is_postponed && store.entry(record).is_some() && !store.prefetch(&[record]) {
+            } else if !group.is_postponed
+                && store.entry(record).is_some_and(|it| !it.is_damaged)
+                && !store.prefetch(&[record])
+            {
                 self.change(number, now, |group| group.postpone(now));
             } else {
                 self.last_number += 1;
