@@ -77,10 +77,9 @@ impl Watches {
             Ok(since) => since,
             Err(failure) => return shared.outbox.push(Release::Now, Effect::Watched { token, outcome: Err(failure) }),
         };
-        let until = at.plus(watch.wait_ms.min(WAIT_MS_MAX).into());
-        let number = self.group_for(watch.get);
+        let (wait_ms, number) = (watch.wait_ms.min(WAIT_MS_MAX).into(), self.group_for(watch.get));
         self.watches.insert(token, number);
-        self.change(number, shared.now(), |group| group.add(token, since, until));
+        self.change(number, shared.now(), |group| group.add(token, since, at, wait_ms));
     }
 
     fn check(&self, shared: &Shared, watch: &Watch) -> Result<Since, Failure> {
@@ -208,10 +207,10 @@ impl Watches {
     fn end_read(&mut self, shared: &Shared, token: u64, outcome: Result<Reply, Failure>, leaving: &mut Vec<Effect>) {
         let Some(Read { group: number, bytes, found }) = self.reads.remove(&token) else { return };
         self.read_bytes -= bytes;
-        let mut answers = Vec::new();
+        let (mut answers, group_count) = (Vec::new(), self.groups.len());
         self.change(number, shared.now(), |group| {
             answers = match outcome {
-                Ok(reply) => group.on_read(shared, reply, found),
+                Ok(reply) => group.on_read(shared, reply, found, group_count),
                 Err(failure) => group.on_failure(shared.now(), &failure),
             };
         });

@@ -213,7 +213,7 @@ fn a_key_that_nobody_watches_any_more_costs_nothing() {
     net.watch(others[0], 1, &since, 60_000);
     net.input(others[0], Input::Unwatch { token: 1 });
     net.sent.clear();
-    net.pass(10_000);
+    net.pass(20_000);
     net.replace(owners[0], "new", None);
     assert!(net.watch_reads() == 0 && !net.sent.iter().any(|(.., message)| matches!(message, Message::Notify(_))));
 }

@@ -13,8 +13,13 @@ use crate::shared::Shared;
 use crate::shared::effect::{Failure, Get, Reply, Watched};
 
 const READ_INTERVAL_MS: u64 = 50;
-/// How long a group waits for a notification. The owners keep its interest for twice as long.
-pub(super) const POLL_MS: u64 = 5_000;
+/// How long a group waits for a notification. On a node with over 1,000 groups it waits longer, so that their polls
+/// leave the processor to other requests.
+const POLL_MS: u64 = 5_000;
+pub(super) const POLL_MS_MAX: u64 = 15_000;
+const POLL_MS_PER_GROUP: u64 = 5;
+/// Polls, and the ends of long waits, fall on multiples of this. The node then wakes once for the reads of many keys.
+const SLOT_MS: u64 = 250;
 /// How long it waits after a read has failed.
 const RETRY_MS: u64 = 500;
 /// How long it waits for its record to be fetched from the disk.
@@ -86,7 +91,8 @@ impl Group {
         self.waiters.is_empty()
     }
 
-    pub(super) fn add(&mut self, token: u64, since: Since, until: Time) {
+    pub(super) fn add(&mut self, token: u64, since: Since, at: Time, wait_ms: u64) {
+        let until = Time(at.plus(wait_ms).0.next_multiple_of(if wait_ms < POLL_MS { 1 } else { SLOT_MS }));
         let is_waiting = self.shown.is_some_and(|shown| since.has_seen(shown));
         let reads_before = if planted(Bug::WatchTakesEarlierRead) { 0 } else { self.read_count };
         let waiter = Waiter { since, until, reads_before, is_waiting };
@@ -113,7 +119,7 @@ impl Group {
     }
 
     /// Returns the watches that this read ends.
-    pub(super) fn on_read(&mut self, shared: &Shared, reply: Reply, found: Found) -> Vec<Answer> {
+    pub(super) fn on_read(&mut self, shared: &Shared, reply: Reply, found: Found, group_count: usize) -> Vec<Answer> {
         let seen = Seen::new(shared, &self.get.key, reply, found, self.expiry);
         (self.expiry, self.bytes, self.failing_since) = (seen.expiry, Some(seen.bytes), None);
         let (read_count, read_at, mut answers) = (self.read_count, self.read_at, Vec::new());
@@ -129,7 +135,8 @@ impl Group {
         });
         self.shown = (!self.is_invalid).then_some(seen.hash);
         let expires_at = seen.expires_ms.map(|at_ms| shared.now().plus(at_ms.saturating_sub(shared.wall_ms())));
-        self.end_read(expires_at.into_iter().fold(read_at.plus(POLL_MS), Time::min));
+        let poll_ms = (group_count as u64 * POLL_MS_PER_GROUP).clamp(POLL_MS, POLL_MS_MAX);
+        self.end_read(expires_at.into_iter().fold(Time(read_at.plus(poll_ms).0 / SLOT_MS * SLOT_MS), Time::min));
         answers
     }
 

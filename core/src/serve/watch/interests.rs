@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::group::POLL_MS;
+use super::group::POLL_MS_MAX;
 use crate::base::id::{Incarnation, Key};
 use crate::base::time::Time;
 use crate::shared::Shared;
@@ -14,7 +14,7 @@ use crate::shared::effect::Event;
 use crate::shared::message::Message;
 use crate::shared::outbox::Release;
 
-const INTEREST_MS: u64 = 2 * POLL_MS;
+const INTEREST_MS: u64 = POLL_MS_MAX + 5_000;
 const KEYS_MAX: usize = 65_536;
 
 #[derive(Debug, Default)]
