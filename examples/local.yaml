@@ -33,6 +33,12 @@ spec:
   # reapAfter: 2m           # deleted and expired keys are removed after this time
   # buckets: [{name: sessions, conflicts: LastWriteWins}]   # examples/buckets.yaml explains them
 
+  # Not the default. It serves Redis clients, on port 7405 of this machine or 6379 of the Service.
+  # These four kinds of commands are not always exact, so allow only those that you need.
+  redis:
+    databases:
+    - {number: 0, bucket: redis, allow: [Counters, Conditions, Scripts, ManyKeys]}
+
   # Not the default. It lets `driftkv chaos` inject faults. Leave it off where data matters.
   allowFaults: true
 

@@ -66,10 +66,10 @@ func (b *Bucket) list(ctx context.Context, prefix string, l listing, s *settings
 		for {
 			call := call{target: target{bucket: b.name, key: prefix}, settings: s, deadline: deadline(ctx, s)}
 			page, err := retry(ctx, b.client, call, func(ctx context.Context, a attempt) (*pb.ListReply, *Error) {
-				// Without WithMaps, a node refuses to list the values of a bucket that has a map.
+				// Without WithMaps and WithRedis, a node refuses to list the values of a bucket that has those.
 				return unary(ctx, a, a.conn.kv.List, &pb.ListRequest{
 					Bucket: b.name, Prefix: []byte(prefix), PageToken: token,
-					R: uint32(s.r), WithValues: l.hasValues, WithMaps: l.hasValues || l.hasMapKeys,
+					R: uint32(s.r), WithValues: l.hasValues, WithMaps: l.hasValues || l.hasMapKeys, WithRedis: l.hasValues,
 				})
 			})
 			if err != nil {
@@ -77,7 +77,7 @@ func (b *Bucket) list(ctx context.Context, prefix string, l listing, s *settings
 				return
 			}
 			for _, listed := range page.Keys {
-				isWanted := (listed.IsMap && l.hasMapKeys) || (!listed.IsMap && l.hasValueKeys)
+				isWanted := (listed.IsMap && l.hasMapKeys) || (!listed.IsMap && !listed.IsRedis && l.hasValueKeys)
 				// A node that does not know the field prefix returns all keys.
 				if isWanted && strings.HasPrefix(string(listed.Key), prefix) && !yield(listed, nil) {
 					return

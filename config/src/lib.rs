@@ -4,3 +4,4 @@
 pub mod buckets;
 pub mod cluster;
 pub mod quota;
+pub mod redis;

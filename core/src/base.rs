@@ -3,9 +3,11 @@
 
 pub mod codec;
 pub(crate) mod flow;
+pub(crate) mod frame;
 pub mod id;
 pub mod planted;
 pub(crate) mod recent;
+pub(crate) mod script;
 pub(crate) mod settings;
 pub mod store;
 pub mod time;

@@ -2,6 +2,7 @@
 //!
 //! - `causality`: the values of a key, and how states merge
 //! - `map`: fields and counters that merge by themselves
+//! - `redis`: the keys of the Redis API, and their commands
 //! - `record`: how a key is stored
 //! - `store`: a store in memory, and the suite for all stores
 //! - `minting`: who may create which write event
@@ -18,6 +19,7 @@ pub mod map;
 pub(crate) mod minting;
 pub(crate) mod part;
 pub mod record;
+pub mod redis;
 pub mod store;
 pub mod tree;
 pub(crate) mod winner;

@@ -31,7 +31,7 @@ mod shared;
 
 pub use base::{buckets, codec, config, id, planted, quota, time};
 pub use data::applied::Regrouper;
-pub use data::{causality, held, map, record, store, tree};
+pub use data::{causality, held, map, record, redis, store, tree};
 pub use placement::{chain, layout, membership, ring};
 pub use serve::coordinator::check_key;
 pub use serve::{admission, watch};

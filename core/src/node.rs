@@ -55,6 +55,7 @@ use crate::serve::hedge::Hedge;
 use crate::serve::lead::{self, Lead};
 use crate::serve::listing::Listings;
 use crate::serve::quotas::Quotas;
+use crate::serve::redis::Handover;
 use crate::serve::watch::Watches;
 use crate::shared::Shared;
 use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
@@ -78,6 +79,7 @@ pub struct Node {
     pub(crate) reaping: Reaping,
     pub(crate) listings: Listings,
     pub(crate) watches: Watches,
+    pub(crate) handover: Handover,
     pub(crate) hints: Hints,
     pub(crate) antientropy: AntiEntropy,
     pub(crate) healing: Healing,
@@ -125,6 +127,7 @@ impl Node {
             rebalancing: Rebalancing::default(),
             listings: Listings::default(),
             watches: Watches::default(),
+            handover: Handover::default(),
             fetches: BTreeMap::new(),
             puts: BTreeMap::new(),
             forwards: Forwards::default(),
@@ -225,6 +228,7 @@ impl Node {
             self.changes.wake(&self.shared),
             self.lead.wake(&self.shared),
             self.watches.wake(&self.shared),
+            self.handover.wake(),
             self.rebalancing.wake(&self.shared, &self.admission),
             self.reaping.wake(&self.shared, &self.admission),
         ]
@@ -303,12 +307,13 @@ impl Node {
         if !std::mem::replace(&mut self.shared.is_stopping, true) {
             lead::hand_over(&mut self.shared);
             self.watches.end_all(&mut self.shared);
+            self.handover.begin_stop(&mut self.shared);
         }
     }
 
     /// Whether no operation is under way.
     pub fn is_idle(&self) -> bool {
-        self.operations() == 0
+        self.operations() == 0 && self.handover.wake().is_none()
     }
 
     /// Writes what was last seen of the peers as the last commit. Nothing may be stepped afterwards.
@@ -410,6 +415,7 @@ impl Node {
     }
 
     fn on_tick(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        self.handover.tick(&mut self.shared);
         if self.shared.halted.is_some() || self.shared.restoring().is_some() {
             return Ok(());
         }

@@ -4,6 +4,7 @@
 //! - `replica`: what a node does for a coordinator
 //! - `lead`: the leader, in clusters that have one
 //! - `maps`: what coordinator and leader share when they serve a map
+//! - `redis`: the same for the transactions of Redis keys, and which owner runs them
 //! - `watch`: gets that wait for a change
 //! - `listing`: all keys, in the order of the ring
 //! - `quotas`: how much buckets and users may store
@@ -18,5 +19,6 @@ pub(crate) mod listing;
 mod maps;
 pub(crate) mod quorum;
 pub(crate) mod quotas;
+pub(crate) mod redis;
 pub(crate) mod replica;
 pub mod watch;

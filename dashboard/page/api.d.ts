@@ -34,13 +34,14 @@ export interface Achieved {
 /** Whether the primaries of a key hold the same. */
 export type Agreement = "agree" | "differ" | "unknown";
 
-/** It has one of `read`, `written` and `map`. They are what the command prints with `-o json`. */
+/** It has one of `read`, `written`, `map` and `redis`. They are what the command prints with `-o json`. */
 export interface Answer {
   command: string;
   map: MapRead | null;
   /** The nodes that took part. Empty if the node runs a release that does not name them. */
   nodes: Participant[];
   read: Read | null;
+  redis: RedisRead | null;
   tookMs: number;
   written: Written | null;
 }
@@ -85,7 +86,7 @@ export interface Bucket {
 export interface BucketSize {
   /** The bytes of all records, with their keys, version vectors and tombstones. */
   bytes: number;
-  /** The keys that have a value or a map. An expired one counts until it is reaped. */
+  /** The values, maps and Redis keys. An expired one counts until it is reaped. */
   keys: number;
   /** The name of the bucket. */
   name: string;
@@ -180,12 +181,14 @@ export interface Healed {
 
 /** What a record or a hint knows of a key. */
 export interface Held {
-  /** Of a map: what a read of this state shows. */
+  /** Of a map or a Redis key: what a read of this state shows. */
   entries: Entry[];
   /** 16 hexadecimal digits. Equal states have equal hashes. */
   hash: string;
   /** Whether a list, or the value of an entry, is longer than shown. */
   isCut: boolean;
+  /** Of a Redis key: the type that a read of this state shows, if it finds the key. */
+  redisType?: RedisTypeName | null;
   /** The version vector: the newest write of each writer that is known. */
   vector: Dot[];
   /** The writes that no later write has replaced. */
@@ -220,6 +223,8 @@ export interface Inspection {
   bucket: string;
   /** Whether this is the map of the key, and not its value. */
   isMap: boolean;
+  /** Whether this is the key of the Redis API, which is apart from both. */
+  isRedis: boolean;
   /** The key, if it is text. */
   key?: string | null;
   /** The key in base64, if it is not text. */
@@ -339,7 +344,7 @@ export interface Node {
 
 export type Nothing = Record<string, never>;
 
-export type Op = "get" | "put" | "delete" | "mapGet" | "mapPut" | "mapAdd" | "mapRemove" | "mapDelete";
+export type Op = "get" | "put" | "delete" | "mapGet" | "mapPut" | "mapAdd" | "mapRemove" | "mapDelete" | "redisGet";
 
 export interface Participant {
   /** False: it stood in for an owner. */
@@ -435,6 +440,36 @@ export interface Read {
 
 export type ReadMode = "eventual" | "monotonic" | "linearizable";
 
+/** The result of a read of a key of the Redis API. */
+export interface RedisRead {
+  achieved: Achieved;
+  bucket: string;
+  /** Null in leaderless clusters. */
+  by: Answerer | null;
+  /** The key, if it is text. */
+  key?: string | null;
+  /** The key in base64, if it is not text. */
+  keyBase64?: string | null;
+  /** Null if the key is missing. */
+  redis: RedisValue | null;
+}
+
+/** The type of a key, as the command `TYPE` names it. */
+export type RedisTypeName = "string" | "hash" | "set";
+
+/** What a key of the Redis API holds. */
+export interface RedisValue {
+  /** The fields of a hash, or the members of a set, which have only names. */
+  entries?: Entry[] | null;
+  /** When the key expires, in milliseconds since 1970. Missing: never. */
+  expiresAtMs?: number | null;
+  type: RedisTypeName;
+  /** Of a string: its value, if that is text. */
+  value?: string | null;
+  /** Of a string: its value in base64, if that is not text. */
+  valueBase64?: string | null;
+}
+
 /** What one node holds of the key. */
 export interface Replica {
   /** Whether this is a primary that lacks writes, or that holds another state than the first one which lacks none. */
@@ -471,7 +506,7 @@ export interface Request {
   intent?: Intent | null;
   key?: string | null;
   keyBase64?: string | null;
-  /** For `get` and `mapGet`. */
+  /** For `get`, `mapGet` and `redisGet`. */
   mode?: ReadMode | null;
   /** For `mapPut`, `mapAdd` and `mapRemove`. A lone counter has none. */
   name?: string | null;
@@ -528,7 +563,7 @@ export interface Sibling {
 export interface Size {
   /** The bytes of all records, with their keys, version vectors and tombstones. */
   bytes: number;
-  /** The keys that have a value or a map. An expired one counts until it is reaped. */
+  /** The values, maps and Redis keys. An expired one counts until it is reaped. */
   keys: number;
 }
 
@@ -575,6 +610,7 @@ export interface Store {
 export interface Subject {
   bucket?: string;
   isMap?: boolean;
+  isRedis?: boolean;
   key?: string | null;
   keyBase64?: string | null;
 }
@@ -593,7 +629,10 @@ export interface Write {
   isExpired: boolean;
   /** Whether reads leave it out, because a later write wins. */
   isHidden: boolean;
-  /** `value` or `tombstone`. In a map: `field`, `tally`, `baseline`, `doubt`, `receipt` or `map`. */
+  /**
+   * `value` or `tombstone`. In a map: `field`, `tally`, `baseline`, `doubt`, `receipt` or `map`.
+   * A Redis key has the kinds of a map, and `expiry`.
+   */
   kind: string;
   /** The name of the field or counter, if it is text. */
   name?: string | null;

@@ -13,6 +13,7 @@ mod flags;
 mod memory;
 mod mode;
 mod ratio;
+mod redis;
 mod rules;
 mod salvage;
 mod size;
@@ -28,6 +29,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
+use driftkv_config::redis::Databases;
 use driftkv_core::buckets::Buckets;
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::id::Incarnation;
@@ -36,6 +38,7 @@ use driftkv_core::node::Settings;
 use crate::telemetry::LogFormat;
 pub use bucket::written as written_bucket;
 use flags::Flags;
+pub use redis::written as written_database;
 pub use salvage::Salvage;
 pub use traces::Traces;
 
@@ -75,6 +78,8 @@ pub struct Config {
     pub listen_admin: SocketAddr,
     /// Where it listens for scrapers of metrics and for health probes over HTTP.
     pub listen_metrics: SocketAddr,
+    /// Where it listens for Redis clients, if `redis` has a database.
+    pub listen_redis: SocketAddr,
     /// The `host:port` under which clients reach it. `None` leaves it to the bootstrap.
     pub advertise_client: Option<String>,
     /// The `host:port` under which the other nodes reach it. `None` leaves it to the bootstrap.
@@ -92,6 +97,8 @@ pub struct Config {
     pub cluster: ClusterConfig,
     /// The buckets with settings of their own.
     pub buckets: Buckets,
+    /// The databases of the Redis API.
+    pub redis: Databases,
     /// The timeout of a request that sets none.
     pub request_timeout_ms: u32,
     /// The longest timeout that a request may set.
@@ -191,6 +198,8 @@ impl Config {
             in_flight_max: self.in_flight_max,
             default_ttl_ms: self.default_ttl_ms,
             buckets: self.buckets.clone(),
+            serves_redis: !self.redis.is_empty(),
+            interpreter: Some(crate::api::redis::lua::interpret),
             reap_after_ms: self.reap_after_ms,
             is_traced: self.traces.collector.is_some(),
 

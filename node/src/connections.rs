@@ -47,6 +47,7 @@ const REFUSED_MAX: usize = 128;
 const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long accepting pauses after the system had no file left.
 const REST: Duration = Duration::from_millis(50);
+const KEEPALIVE_AFTER: Duration = Duration::from_secs(60);
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// Raises this process's limit on open files as far as the system allows. Returns how many clients
@@ -131,8 +132,13 @@ impl Acceptor {
         // Without this, small answers wait until earlier ones are acknowledged. If it fails, the
         // first read shows it.
         let _ = stream.set_nodelay(true);
-        if self.handshaker.port == PortKind::Client {
+        if self.handshaker.port.is_for_users() {
             limit_unsent(&stream);
+        }
+        if self.handshaker.port == PortKind::Redis {
+            // RESP has no pings, so only the system can find a client that is gone.
+            let _ = socket2::SockRef::from(&stream)
+                .set_tcp_keepalive(&socket2::TcpKeepalive::new().with_time(KEEPALIVE_AFTER));
         }
         if self.handshaker.security.as_ref().is_some_and(Security::is_required) {
             self.silent.keep_few().await;
@@ -234,8 +240,8 @@ fn limit_unsent(stream: &TcpStream) {
 #[cfg(not(target_os = "linux"))]
 fn limit_unsent(_: &TcpStream) {}
 
-/// Tells a client why it is not served, with an HTTP/2 frame (RFC 9113, 6.8) or a response of HTTP/1. Then waits a
-/// moment so that the client can read it.
+/// Tells a client why it is not served, with an HTTP/2 frame (RFC 9113, 6.8), a response of HTTP/1 or an error of
+/// RESP. Then waits a moment so that the client can read it.
 async fn refuse(
     mut stream: TcpStream,
     connections_max: usize,
@@ -253,7 +259,12 @@ async fn refuse(
         }
         let is_http1 = port == PortKind::Client
             && matches!(timeout(REFUSED_TIMEOUT / 2, handshake::has_clear_preface(&stream)).await, Ok(Ok(false)));
-        stream.write_all(&if is_http1 { http_api::overloaded(&message) } else { go_away(&message) }).await?;
+        let refusal = match port {
+            PortKind::Redis => format!("-ERR max number of clients reached: {message}\r\n").into_bytes(),
+            _ if is_http1 => http_api::overloaded(&message),
+            _ => go_away(&message),
+        };
+        stream.write_all(&refusal).await?;
         stream.shutdown().await?;
         // If a connection is closed with unread bytes, it is reset, and the client may lose the
         // message.

@@ -22,6 +22,7 @@ use prometheus_client::registry::{Registry, Unit};
 use crate::metrics::requests::Requests;
 use crate::store::disk::Written;
 
+mod redis;
 mod requests;
 pub mod scrape;
 pub mod store;
@@ -79,15 +80,28 @@ pub enum Operation {
     GetMap,
     /// A change of a map.
     Update,
+    /// A read of a Redis key.
+    RedisRead,
+    /// A transaction that can change one.
+    RedisWrite,
 }
 
 impl Operation {
-    const ALL: [Operation; 5] =
-        [Operation::Get, Operation::Put, Operation::Delete, Operation::GetMap, Operation::Update];
+    const ALL: [Operation; 7] = [
+        Operation::Get,
+        Operation::Put,
+        Operation::Delete,
+        Operation::GetMap,
+        Operation::Update,
+        Operation::RedisRead,
+        Operation::RedisWrite,
+    ];
 
     /// The kind of `request`.
     pub fn from_request(request: &Request) -> Operation {
         match request {
+            Request::Get(get) if get.key.is_redis() => Operation::RedisRead,
+            Request::Put(put) if put.key.is_redis() => Operation::RedisWrite,
             Request::Get(get) if get.key.is_map() => Operation::GetMap,
             Request::Get(_) => Operation::Get,
             Request::Put(put) if put.key.is_map() => Operation::Update,
@@ -104,6 +118,8 @@ impl Operation {
             Operation::Delete => "delete",
             Operation::GetMap => "get_map",
             Operation::Update => "update",
+            Operation::RedisRead => "redis_read",
+            Operation::RedisWrite => "redis_write",
         }
     }
 }
@@ -116,7 +132,7 @@ pub struct Metrics(Arc<Inner>);
 struct Inner {
     registry: Registry,
     stages: [Histogram; 4],
-    operations: [OperationMetrics; 5],
+    operations: [OperationMetrics; 7],
     outcomes: Family<Labels<3>, Counter>,
     siblings: Histogram,
     lag: Histogram,
@@ -133,6 +149,7 @@ struct Inner {
     watches: Gauge,
     watches_ended: Family<Labels<1>, Counter>,
     requests: Requests,
+    redis: redis::RedisRefusals,
 }
 
 /// The metrics of one kind of operation.
@@ -173,6 +190,7 @@ impl Default for Inner {
             watches: Gauge::default(),
             watches_ended: at_zero("result", &["changed", "unchanged", "cancelled"]),
             requests: Requests::default(),
+            redis: Default::default(),
             registry: Registry::default(),
             outcomes: outcomes.clone(),
         };
@@ -199,6 +217,8 @@ impl Default for Inner {
         registry.register("trace_spans_dropped", help, inner.spans_dropped.clone());
         registry.register("watches", "Watches that wait at this node", inner.watches.clone());
         registry.register("watches_ended", "Watches that have ended or were refused", inner.watches_ended.clone());
+        let help = "Redis commands that their database does not allow";
+        registry.register("redis_refusals", help, inner.redis.family.clone());
         Inner { registry, ..inner }
     }
 }
@@ -247,6 +267,19 @@ impl Metrics {
 
     /// Records that a client's request failed, or was refused before the engine saw it.
     pub fn refused(&self, operation: Operation, failure: &Failure) {
+        if operation != Operation::RedisWrite || !is_handover(failure) {
+            self.failed(operation, failure);
+        }
+    }
+
+    /// Records that the Redis API has sent a write again and again, and now gives up.
+    pub fn gave_up(&self, failure: &Failure) {
+        if is_handover(failure) {
+            self.failed(Operation::RedisWrite, failure);
+        }
+    }
+
+    fn failed(&self, operation: Operation, failure: &Failure) {
         self.0.outcomes.get_or_create(&outcome(operation, "none", result(failure))).inc();
         self.0.requests.failed();
     }
@@ -266,6 +299,11 @@ impl Metrics {
             None => "cancelled",
         };
         self.0.watches_ended.get_or_create(&[("result", result)]).inc();
+    }
+
+    /// The refusals of the Redis API.
+    pub fn redis(&self) -> &redis::RedisRefusals {
+        &self.0.redis
     }
 
     /// The requests of all kinds, for `Status`.
@@ -321,6 +359,11 @@ impl Metrics {
     pub fn syncs(&self) -> (u64, Written) {
         (self.0.syncs.get(), Written { records: self.0.records.get(), bytes: self.0.bytes.get() })
     }
+}
+
+/// Whether a Redis write may have been refused only because its first owner changes. Its client does not hear of that.
+fn is_handover(failure: &Failure) -> bool {
+    matches!(failure, Failure::NotReady(_) | Failure::NotResponsible | Failure::ShuttingDown { maybe_applied: false })
 }
 
 fn result(failure: &Failure) -> &'static str {

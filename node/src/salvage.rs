@@ -53,7 +53,7 @@ pub enum SalvageError {
     #[error(transparent)]
     Source(#[from] StoreError),
     /// The directory has no live key that is intact.
-    #[error("{0} has no intact value or map, so nothing was written")]
+    #[error("{0} has no intact value, map or Redis key, so nothing was written")]
     Empty(PathBuf),
 }
 
@@ -192,6 +192,7 @@ impl Exporter {
 
     fn write_waiting(&mut self, is_last: bool) -> io::Result<()> {
         let Some(listed) = self.waiting.take() else { return Ok(()) };
+        let redis_type = listed.redis_type();
         let expiries = listed.expires_at_ms.into_iter().chain(std::iter::repeat(0));
         let mut values: Vec<(Bytes, u64)> = listed.values.into_iter().zip(expiries).collect();
         values.sort();
@@ -199,6 +200,7 @@ impl Exporter {
             key: driftkv_json::Key::new(&listed.bucket, &listed.key),
             values: &values,
             entries: &listed.entries,
+            redis_type,
             is_first: self.key_count == 1,
             key_count: is_last.then_some(self.key_count),
         };

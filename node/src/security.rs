@@ -34,13 +34,21 @@ use trust::Trust;
 /// How many callers without a token are remembered.
 const ANONYMOUS_MAX: usize = 16;
 
-/// The ports that speak gRPC.
+/// The ports that can speak TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum PortKind {
     Client,
     Peer,
     Admin,
+    Redis,
+}
+
+impl PortKind {
+    /// Whether applications call it.
+    pub fn is_for_users(self) -> bool {
+        matches!(self, PortKind::Client | PortKind::Redis)
+    }
 }
 
 /// The certificates and rights of a node that has a folder. An unsecured node has none. Clones share them.

@@ -1,10 +1,11 @@
 //! Runs one node from its configuration to its end.
 //!
-//! A start has this order: bind the four ports, answer probes, open the data (`opening`), start the
+//! A start has this order: bind the ports, answer probes, open the data (`opening`), start the
 //! engine, let peers, clients and operators in. The ports come first because a port in use must not
 //! cost the node a boot.
 //!
-//! A stop has this order: on SIGTERM or SIGINT the engine refuses new requests and finishes those
+//! A stop has this order: on SIGTERM or SIGINT the Redis connections finish what they have read. Then the engine
+//! refuses new requests and finishes those
 //! in flight, for at most 8 seconds. Then it writes its last commit and syncs it. Only
 //! then do the services close their ports and streams, so that every answer of the engine still
 //! reaches its client.
@@ -20,11 +21,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::api::redis;
 use driftkv_proto::v1::admin_server::AdminServer;
 use driftkv_proto::v1::peer_server::PeerServer;
 use driftkv_proto::v1::{admin_server, kv_server};
 use driftkv_proto::{FRAME_BYTES_MAX, Opening};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::runtime::RuntimeFlavor;
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
@@ -129,7 +131,7 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     let gate = Gate::new(config.admin_token_file.clone());
     let reloader = security::start(&config, &gate).map_err(ServeError::Security)?;
     let security = reloader.as_ref().map(Reloader::security);
-    let (ports, peer_port) = bind(&config).await?;
+    let (ports, peer_port, redis_port) = bind(&config).await?;
     let (clock, cluster, mut stop) = (Clock::start(), config.cluster, pin!(stop));
     let ((handle, inbox), faults) =
         (Handle::with_in_flight_max(config.in_flight_max as usize), Faults::new(&config.name, config.allow_faults));
@@ -169,8 +171,8 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     let parts =
         Parts { node, store, syncer, clock, inbox, peers, faults: faults.clone(), spans, index_bytes_max, quotas };
     let engine = start_engine(parts)?;
-    services.complete(peer_port, &config, &handle, identity, faults);
-    let ended = run(engine, stop, &handle, &mut services.tasks).await;
+    let redis = services.complete((peer_port, redis_port), &config, &handle, identity, faults);
+    let ended = run(engine, stop, &handle, &mut services.tasks, redis).await;
     services.close().await;
     if let Some(exporting) = exporting {
         let _ = tokio::time::timeout(traces::FLUSH_MAX, exporting).await;
@@ -202,6 +204,7 @@ async fn run(
     stop: impl Future<Output = ()>,
     handle: &Handle,
     services: &mut JoinSet<Result<(), ServeError>>,
+    redis: Option<redis::Listener>,
 ) -> Result<End, ServeError> {
     let gone = |_| Err(ServeError::Serve("the engine ended without a result".to_owned()));
     tokio::select! {
@@ -212,21 +215,31 @@ async fn run(
         }
         () = stop => tracing::info!("stopping: finishing the requests in flight and refusing new ones"),
     }
+    if let Some(redis) = redis {
+        redis.drain().await;
+    }
     handle.send(Job::Stop { until: Instant::now() + STOP_TIMEOUT }).await;
     engine.await.unwrap_or_else(gone)
 }
 
-/// Binds all ports. The last one is that for peers.
-async fn bind(config: &Config) -> Result<(Ports, TcpListener), ServeError> {
+/// The port for Redis clients, with the number of connections that it takes.
+type RedisPort = Option<(TcpSocket, usize)>;
+
+/// Binds all ports. The second result is that for peers.
+async fn bind(config: &Config) -> Result<(Ports, TcpListener, RedisPort), ServeError> {
     let listen = |address: SocketAddr, use_of: &'static str| async move {
         TcpListener::bind(address).await.map_err(|error| ServeError::Bind { address, use_of, error })
     };
-    let clients_max = connections::raise_file_limit().min(config.connections_max as usize);
+    let files = connections::raise_file_limit() / if config.redis.is_empty() { 1 } else { 2 };
+    let clients_max = files.min(config.connections_max as usize);
     let client = listen(config.listen_client, "clients").await?;
     let peer = listen(config.listen_peer, "peers").await?;
     let admin = listen(config.listen_admin, "operators").await?;
     let metrics = listen(config.listen_metrics, "metrics").await?;
-    Ok((Ports { clients_max, client, admin, metrics }, peer))
+    let (address, use_of) = (config.listen_redis, "Redis clients");
+    let redis = (!config.redis.is_empty()).then(|| redis::bind(address)).transpose();
+    let redis = redis.map_err(|error| ServeError::Bind { address, use_of, error })?;
+    Ok((Ports { clients_max, client, admin, metrics }, peer, redis.map(|socket| (socket, clients_max))))
 }
 
 /// Carries out an injected crash. It ends the process as if it had been killed.
@@ -325,18 +338,20 @@ impl Services {
         Ok(Services { tasks, kv, admin, opening, closing })
     }
 
-    /// Begins to serve peers on `port`, and lets the calls of clients and operators through.
+    /// Begins to serve peers and Redis clients, and lets the calls of clients and operators through.
     fn complete(
         &mut self,
-        port: TcpListener,
+        (port, redis_port): (TcpListener, RedisPort),
         config: &Config,
         handle: &Handle,
         identity: Arc<Identity>,
         faults: Faults,
-    ) {
-        let peer = PeerServer::new(PeerApi::new(Arc::clone(&identity), faults.clone(), handle.clone()))
-            .max_decoding_message_size(FRAME_BYTES_MAX)
-            .max_encoding_message_size(FRAME_BYTES_MAX);
+    ) -> Option<redis::Listener> {
+        let scripts = redis::Scripts::default();
+        let peer =
+            PeerServer::new(PeerApi::new(Arc::clone(&identity), faults.clone(), handle.clone(), scripts.clone()))
+                .max_decoding_message_size(FRAME_BYTES_MAX)
+                .max_encoding_message_size(FRAME_BYTES_MAX);
         let peer = Bounded::new(peer, FRAME_BYTES_MAX);
         self.tasks.spawn(listen(
             port,
@@ -345,13 +360,12 @@ impl Services {
             (identity.security.clone(), PortKind::Peer),
             self.closing.subscribe(),
         ));
-        self.kv.send_replace(Some(
-            KvApi::new(handle.clone(), config.cluster)
-                .with_buckets(config.buckets.clone())
-                .with_name(&config.name)
-                .into_service(),
-        ));
-        self.admin.send_replace(Some(AdminApi::new(handle.clone(), faults, config, identity).into_service()));
+        let kv =
+            KvApi::new(handle.clone(), config.cluster).with_buckets(config.buckets.clone()).with_name(&config.name);
+        self.kv.send_replace(Some(kv.clone().into_service()));
+        self.admin
+            .send_replace(Some(AdminApi::new(handle.clone(), faults, config, Arc::clone(&identity)).into_service()));
+        redis_port.map(|port| redis::Listener::start(port, config, kv, identity, scripts))
     }
 
     /// Closes the ports, and gives the streams a moment to end.

@@ -20,6 +20,7 @@
 //!    The plugin reads a Secret instead (`operator/kubectl/src/credentials.rs`).
 
 mod certificates;
+mod redis;
 #[cfg(test)]
 mod tests;
 
@@ -32,6 +33,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::spec::{MaxBytes, SecurityMode, SecuritySpec, UserSpec};
 use certificates::{Authority, Certificate, NodeCertificate};
+pub use redis::{REDIS_URL, RedisEndpoint};
 
 /// The name of the file, or of the key in the Secret, that holds [`ClusterCredentials::to_text`].
 pub const KEYS_FILE: &str = "keys.json";

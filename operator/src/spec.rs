@@ -22,6 +22,7 @@ mod buckets;
 mod limits;
 mod pods;
 pub(crate) mod quota;
+mod redis;
 mod resources;
 mod security;
 mod storage;
@@ -33,6 +34,7 @@ pub use buckets::{BucketSpec, Conflicts};
 pub use limits::LimitsSpec;
 pub use pods::{Effect, Matching, PodsSpec, PullSecret, Toleration};
 pub use quota::MaxBytes;
+pub use redis::{Allowance, DatabaseSpec, RedisSpec};
 pub use resources::{Claim, Resources};
 pub use security::{SecurityMode, SecuritySpec, UserSpec};
 pub use storage::StorageSpec;
@@ -116,6 +118,8 @@ pub const KIND: &str = "KVCluster";
         .message("the writeQuorum of a bucket must be at most replicationFactor")),
     x_kube(validation = buckets::each("size(bytes(bucket.name)) <= self.limits.keyBytesMax")
         .message("the name of a bucket must have at most limits.keyBytesMax bytes")),
+    x_kube(validation = Rule::new("!has(self.redis) || self.redis.databases.all(database, size(bytes(database.bucket)) <= self.limits.keyBytesMax)")
+        .message("the bucket of a database must have at most limits.keyBytesMax bytes").field_path(".redis")),
     x_kube(validation = buckets::each("self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum))")
         .message("a bucket can only have a defaultTtl and quotas if mode is Leader, because the leader orders all writes and asks a majority"))
 )]
@@ -210,6 +214,10 @@ pub struct KVClusterSpec {
         x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))
     )]
     pub buckets: Vec<BucketSpec>,
+    /// The Redis API on port 6379. Without it, that port is closed.
+    /// A change replaces the pods one by one, and leaves the stored data as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redis: Option<RedisSpec>,
     /// The volume of each node.
     /// It can grow, and it stays when the KVCluster is deleted.
     #[serde(default)]
@@ -331,6 +339,11 @@ impl KVClusterSpec {
     /// Whether nodes should speak TLS and know users.
     pub fn wants_credentials(&self) -> bool {
         self.security.as_ref().is_some_and(|security| security.mode != SecurityMode::Disabled)
+    }
+
+    /// The databases of the Redis API. Without any, nodes do not listen for Redis clients.
+    pub fn databases(&self) -> &[DatabaseSpec] {
+        self.redis.as_ref().map(|redis| redis.databases.as_slice()).unwrap_or_default()
     }
 
     /// The mode, as a bootstrap names it.

@@ -18,6 +18,7 @@ mod credentials;
 mod link;
 mod map;
 mod options;
+mod redis;
 mod retry;
 mod session;
 #[cfg(test)]

@@ -65,3 +65,6 @@ pub const ADMIN_PORT: u16 = 7402;
 
 /// The default port of metrics and HTTP health.
 pub const METRICS_PORT: u16 = 7403;
+
+/// The default port of the Redis API.
+pub const REDIS_PORT: u16 = 6379;

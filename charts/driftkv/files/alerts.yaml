@@ -218,6 +218,13 @@ groups:
     annotations:
       summary: "{{ $labels.namespace }}/{{ $labels.pod }} refuses more than one call a second ({{ $labels.reason }})"
       runbook_url: docs/troubleshooting.md#callers-are-refused
+  - alert: DriftkvRedisCommandsRefused
+    expr: sum by (namespace, pod, database, allowance) (increase(driftkv_redis_refusals_total[15m])) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "Redis database {{ $labels.database }} of {{ $labels.namespace }}/{{ $labels.pod }} refuses commands that need {{ $labels.allowance }}"
+      runbook_url: docs/troubleshooting.md#redis-commands-are-refused
   - alert: DriftkvFaultsActive
     expr: max by (namespace, pod, kind) (driftkv_faults_active) > 0
     for: 5m

@@ -474,6 +474,65 @@ spec:
                   rule: self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$')
                 - message: reapAfter must be a duration of at least 1s, such as 90s, 1h30m or 7d
                   rule: self.matches('[1-9]')
+              redis:
+                description: |-
+                  The Redis API on port 6379. Without it, that port is closed.
+                  A change replaces the pods one by one, and leaves the stored data as it is.
+                nullable: true
+                properties:
+                  databases:
+                    description: |-
+                      The databases that clients can select, 1 to 64. Connections begin in database 0.
+                      The `redis-url` of a user names the first one that it may write, or else the first that it may read.
+                    items:
+                      description: One database of the Redis API.
+                      properties:
+                        allow:
+                          description: |-
+                            Which commands it serves although they cannot always be exact. Write `[]` for none of them.
+                            `Counters`: increments, whose replies can repeat during faults.
+                            `Conditions`: writes such as `SET NX`, which two callers can win during faults.
+                            `Scripts`: Lua scripts, which have both risks.
+                            `ManyKeys`: writes of several keys, which are not atomic as a whole.
+                          items:
+                            description: A kind of command that cannot always be exact.
+                            enum:
+                            - Counters
+                            - Conditions
+                            - Scripts
+                            - ManyKeys
+                            type: string
+                          type: array
+                        bucket:
+                          description: The bucket that holds its keys, and gives it quorums, rights and a quota.
+                          maxLength: 128
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: the bucket of a database must be a whole name, without spaces or any of * , ; =
+                            rule: self.matches('^[^*,;=[:space:][:cntrl:]]+$')
+                        number:
+                          description: What `SELECT` and URLs call it, from 0 to 255.
+                          maximum: 255
+                          minimum: 0
+                          type: integer
+                      required:
+                      - allow
+                      - bucket
+                      - number
+                      type: object
+                    maxItems: 64
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - number
+                    x-kubernetes-list-type: map
+                    x-kubernetes-validations:
+                    - message: redis.databases has a bucket twice, but each database needs one of its own
+                      rule: self.all(database, self.exists_one(other, other.bucket == database.bucket))
+                required:
+                - databases
+                type: object
               replicas:
                 description: |-
                   The number of nodes, from 1 to 1024.
@@ -928,6 +987,9 @@ spec:
             - fieldPath: .buckets
               message: the name of a bucket must have at most limits.keyBytesMax bytes
               rule: "!has(self.buckets) || self.buckets.all(bucket, size(bytes(bucket.name)) <= self.limits.keyBytesMax)"
+            - fieldPath: .redis
+              message: the bucket of a database must have at most limits.keyBytesMax bytes
+              rule: "!has(self.redis) || self.redis.databases.all(database, size(bytes(database.bucket)) <= self.limits.keyBytesMax)"
             - fieldPath: .buckets
               message: >-
                 a bucket can only have a defaultTtl and quotas if mode is Leader, because the

@@ -279,6 +279,9 @@ pub struct RingArgs {
     /// Show where the counter, set or map of KEY lives. That is another place than that of its value
     #[arg(long, requires = "key")]
     pub map: bool,
+    /// Show where KEY of the Redis API lives. That is a third place
+    #[arg(long, requires = "key", conflicts_with = "map")]
+    pub redis: bool,
     /// The key's bucket
     #[arg(short, long, default_value = driftkv_proto::BUCKET_DEFAULT)]
     pub bucket: OsString,

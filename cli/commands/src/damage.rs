@@ -4,6 +4,7 @@
 
 mod give_up;
 
+use driftkv_admin::RecordKind;
 use driftkv_admin::damage::{Damage, DamagedKey};
 use serde_json::{Value, json};
 
@@ -63,7 +64,12 @@ fn row(key: &DamagedKey) -> Vec<String> {
 fn name(key: &DamagedKey) -> [String; 3] {
     let (bucket, name) = match &key.name {
         Some(name) => {
-            (style::word(name.bucket.as_bytes()), style::word(&name.key) + if name.is_map { " (map)" } else { "" })
+            let mark = match RecordKind::of(name.is_map, name.is_redis) {
+                RecordKind::Value => "",
+                RecordKind::Map => " (map)",
+                RecordKind::Redis => " (redis)",
+            };
+            (style::word(name.bucket.as_bytes()), style::word(&name.key) + mark)
         }
         None => (String::new(), "(name is gone)".to_owned()),
     };
@@ -95,7 +101,7 @@ fn json(damage: &Damage) -> Value {
     })
 }
 
-/// A key whose name is gone has neither `bucket`, `key` nor `isMap`.
+/// A key whose name is gone has neither `bucket`, `key`, `isMap` nor `isRedis`.
 fn key_json(key: &DamagedKey) -> Value {
     let mut fields = driftkv_json::fields(&json!({
         "position": position(key.position), "nodes": holders(key), "isLost": key.is_lost, "waitsFor": key.waits_for,
@@ -103,6 +109,7 @@ fn key_json(key: &DamagedKey) -> Value {
     if let Some(name) = &key.name {
         fields.extend(driftkv_json::fields(&driftkv_json::Key::new(&name.bucket, &name.key)));
         fields.insert("isMap".to_owned(), name.is_map.into());
+        fields.insert("isRedis".to_owned(), name.is_redis.into());
     }
     fields.into()
 }
@@ -114,8 +121,17 @@ mod tests {
     use super::{Damage, DamagedKey, Paint, json, text};
 
     #[test]
+    fn a_redis_key_is_marked() {
+        let name = Some(KeyName { key: "k".into(), is_redis: true, ..KeyName::default() });
+        let damage = Damage { keys: vec![DamagedKey { name, ..DamagedKey::default() }], ..Damage::default() };
+        assert!(text(Paint::off(), &damage).contains("k (redis)"));
+        assert_eq!(json(&damage).pointer("/keys/0/isRedis"), Some(&true.into()));
+    }
+
+    #[test]
     fn a_key_is_shown_by_its_name_as_text_or_else_by_its_position() {
-        let name = KeyName { bucket: "b".to_owned(), key: b"\xff\x1b[2J".to_vec().into(), is_map: true };
+        let name =
+            KeyName { bucket: "b".to_owned(), key: b"\xff\x1b[2J".to_vec().into(), is_map: true, is_redis: false };
         let named = DamagedKey { position: 1, name: Some(name), is_lost: true, ..DamagedKey::default() };
         let nameless = DamagedKey { position: 0xab, waits_for: ["n1".to_owned()].into(), ..DamagedKey::default() };
         let damage = Damage { keys: vec![named, nameless], ..Damage::default() };

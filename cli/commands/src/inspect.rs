@@ -7,7 +7,7 @@ mod text;
 use std::time::Duration;
 
 use driftkv_admin::inspect::{Inspection, Outcome, Reply, ask_members};
-use driftkv_admin::{self as admin, Error};
+use driftkv_admin::{self as admin, Error, RecordKind};
 use driftkv_proto::v1::InspectRequest;
 
 use crate::args::{InspectArgs, Output};
@@ -23,13 +23,14 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Runs the command.
 pub async fn run(args: &InspectArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let key = Key::new(&args.bucket, &args.key, args.key_base64)?;
-    let request = InspectRequest { bucket: key.bucket.clone(), key: key.bytes.clone(), is_map: args.map };
+    let request =
+        InspectRequest { bucket: key.bucket.clone(), key: key.bytes.clone(), is_map: args.map, is_redis: args.redis };
     let layout = admin::layout(&endpoints.admin).await?;
     // The addresses of pods mean nothing on the machine of the plugin.
     let nodes = if program::is_plugin() { endpoints.admin.clone() } else { endpoints.all_nodes().await };
     let replies = ask_members(&layout.members, &nodes, &request, GRACE).await;
     if replies.iter().all(|(_, reply)| reply.is_err()) {
-        return Err(nothing_shown(&key, args.map, replies));
+        return Err(nothing_shown(&key, RecordKind::of(args.map, args.redis), replies));
     }
     let inspection = Inspection::new(&layout, &request, &replies);
     match args.output {
@@ -39,13 +40,18 @@ pub async fn run(args: &InspectArgs, endpoints: &Endpoints) -> Result<(), Failur
 }
 
 /// Why no node has shown anything. A refusal says more than the silence of other nodes.
-fn nothing_shown(key: &Key, is_map: bool, replies: Vec<Reply>) -> Failure {
+fn nothing_shown(key: &Key, kind: RecordKind, replies: Vec<Reply>) -> Failure {
     let errors: Vec<Error> = replies.into_iter().filter_map(|(_, reply)| reply.err()).collect();
     let with = |outcome| errors.iter().find(|error| Outcome::of(error) == outcome);
+    let get = match kind {
+        RecordKind::Value => "get",
+        RecordKind::Map => "map get",
+        RecordKind::Redis => "redis get",
+    };
     let instead = format!(
         "Meanwhile you can read the key, and see which nodes own it:\n  {}\n  {}",
-        program::command(&format!("{}get {}", if is_map { "map " } else { "" }, key.words())),
-        program::command(&format!("ring {}{}", key.words(), if is_map { " --map" } else { "" })),
+        program::command(&format!("{get} {}", key.words())),
+        program::command(&format!("ring {}{}", key.words(), kind.flag())),
     );
     if with(Outcome::Forbidden).is_some() {
         let how = match program::is_plugin() {
@@ -67,7 +73,7 @@ mod tests {
     use driftkv_proto::v1::Member;
     use tonic::Status;
 
-    use super::{Error, Key, nothing_shown};
+    use super::{Error, Key, RecordKind, nothing_shown};
     use crate::error::Exit;
 
     #[test]
@@ -79,7 +85,7 @@ mod tests {
             (Status::failed_precondition("without --allow-faults"), Exit::Failed, "allowFaults: true"),
             (Status::unavailable("gone"), Exit::Unavailable, "Is the cluster up?"),
         ] {
-            let failure = nothing_shown(&key, true, vec![reply(Status::unavailable("gone")), reply(status)]);
+            let failure = nothing_shown(&key, RecordKind::Map, vec![reply(Status::unavailable("gone")), reply(status)]);
             assert!(failure.exit == exit && failure.hint.contains(words), "{failure:?}");
         }
     }

@@ -7,7 +7,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
 use bytes::Bytes;
-use driftkv_admin::ring;
+use driftkv_admin::RecordKind;
 use driftkv_proto::BUCKET_DEFAULT;
 use serde_json::{Map, Value};
 
@@ -47,9 +47,18 @@ impl Key {
         Ok(Self { bucket: text.to_owned(), bytes })
     }
 
-    /// The position on the ring of its map, or of its value.
-    pub fn position(&self, is_map: bool) -> u128 {
-        if is_map { ring::map_position(&self.bucket, &self.bytes) } else { ring::position(&self.bucket, &self.bytes) }
+    /// The position on the ring of one of its records.
+    pub fn position(&self, kind: RecordKind) -> u128 {
+        kind.position(&self.bucket, &self.bytes)
+    }
+
+    /// The full name of one of its records, such as `the map of key "cart" of bucket "shop"`.
+    pub fn record_name(&self, kind: RecordKind) -> String {
+        match kind {
+            RecordKind::Value => self.full_name(),
+            RecordKind::Map => format!("the map of {}", self.full_name()),
+            RecordKind::Redis => format!("the Redis {}", self.full_name()),
+        }
     }
 
     /// `key "cart" of bucket "shop"`.

@@ -153,6 +153,8 @@ fn leader_of(layout: &Layout) -> String {
 pub fn time(ms: u64) -> String {
     match ms {
         0 => String::new(),
+        // RFC 3339 has no later years, but the expiry of a Redis key may.
+        253_402_300_800_000.. => "after 9999".to_owned(),
         _ => {
             humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + std::time::Duration::from_millis(ms)).to_string()
         }

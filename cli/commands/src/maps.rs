@@ -4,13 +4,15 @@
 //!
 //! Reading order:
 //! - `read` and `update`: the two requests, and how their results look
+//! - `redis`: `redis get`, which reads a Redis key with the call for maps
 //! - `entry`: one field or counter as text and as JSON
-//! - `other`: what to say if a key has a map where a value was asked for, or the other way round
+//! - `other`: what to say if a key has another kind of record than the one that was asked for
 
 pub mod entry;
 pub mod other;
 pub(crate) mod part;
 pub(crate) mod read;
+mod redis;
 mod update;
 
 use std::collections::BTreeSet;
@@ -21,7 +23,7 @@ use driftkv_client::{KvError, MapUpdate};
 use driftkv_proto::v1::ErrorCode;
 use tonic::Code;
 
-use crate::args::maps::{CounterCommand, Increment, MapCommand, MapsCommand, Name, Names, SetCommand};
+use crate::args::maps::{CounterCommand, Increment, MapCommand, MapsCommand, Name, Names, RedisCommand, SetCommand};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::{style, token, value};
@@ -30,7 +32,7 @@ use update::{Edit, Purpose};
 
 /// Runs the command.
 pub async fn run<C: clap::Args>(command: &MapsCommand<C>, endpoints: &Endpoints) -> Result<(), Failure> {
-    use MapsCommand::{Counter, Map, Set};
+    use MapsCommand::{Counter, Map, Redis, Set};
     let (args, edit) = match command {
         Counter(CounterCommand::Get { read, .. }) => return read::run(read, &Part::Counter, endpoints).await,
         Set(SetCommand::Get { read, .. }) => return read::run(read, &Part::Members, endpoints).await,
@@ -38,6 +40,7 @@ pub async fn run<C: clap::Args>(command: &MapsCommand<C>, endpoints: &Endpoints)
             let name = name.as_ref().map(|name| to_name(name, *name_base64)).transpose()?;
             return read::run(read, &name.map_or(Part::All, Part::Name), endpoints).await;
         }
+        Redis(RedisCommand::Get { read, .. }) => return redis::get(read, endpoints).await,
         Counter(CounterCommand::Add { update, increment, .. }) => (update, add(Bytes::new(), increment)),
         Map(MapCommand::Add { update, name, increment, .. }) => (update, add(name.bytes()?, increment)),
         Set(SetCommand::Add { update, members, life, .. }) => {

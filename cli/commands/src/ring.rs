@@ -1,8 +1,8 @@
 //! `driftkv ring [KEY]`: the layout as a picture, and where one key lives in it.
 //! Not here: finding the place of a key (`driftkv_admin::ring`), and which nodes are reachable (`status`).
 
-use driftkv_admin as admin;
 use driftkv_admin::ring::{Place, owners, place_at, tokens};
+use driftkv_admin::{self as admin, RecordKind};
 use driftkv_proto::v1::{Layout, Member};
 use serde_json::{Value, json};
 
@@ -21,15 +21,15 @@ const BAR_COLUMNS: u64 = 30;
 pub async fn run(args: &RingArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let key = args.key.as_ref().map(|word| Key::new(&args.bucket, word, args.key_base64)).transpose()?;
     let layout = admin::layout(&endpoints.admin).await?;
-    let place = key.as_ref().map(|key| place_at(&layout, key.position(args.map)));
+    let kind = RecordKind::of(args.map, args.redis);
+    let place = key.as_ref().map(|key| place_at(&layout, key.position(kind)));
     match args.output {
         Output::Json | Output::Yaml => style::print_value(args.output, &json(&layout, place.as_ref())),
         Output::Text => {
             let paint = Paint::stdout();
             let mut out = picture(paint, &layout, place.as_ref());
             if let (Some(place), Some(key)) = (&place, &key) {
-                let name = if args.map { format!("the map of {}", key.full_name()) } else { key.full_name() };
-                out += &format!("\n{}", describe(paint, &layout, place, &name));
+                out += &format!("\n{}", describe(paint, &layout, place, &key.record_name(kind)));
             }
             style::print(out + &moves(&layout, endpoints).await)
         }

@@ -16,9 +16,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use driftkv_admin::AdminEndpoint;
-use driftkv_operator::credentials::KEYS_FILE;
+use driftkv_operator::credentials::{KEYS_FILE, RedisEndpoint};
 use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX, parse_local_manifest};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
+use driftkv_proto::REDIS_PORT;
 use driftkv_proto::security::admins;
 use driftkv_proto::security::folder::{ACCESS, CA};
 
@@ -75,7 +76,8 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
     }
     let state = last.next(spec, &nodes, state::now())?;
     let unfinished = |failure: Failure| failure.hint("Copy nothing yet. The same command finishes this step.");
-    let changed = store::save(out, &state, spec).map_err(unfinished)?;
+    let redis = RedisEndpoint { port: REDIS_PORT, databases: manifest.spec.databases() };
+    let changed = store::save(out, &state, spec, redis).map_err(unfinished)?;
     note_external(spec);
     style::print_text(&advice::Run { out, spec, state: &state, nodes: &nodes, changed: &changed }.text())
 }

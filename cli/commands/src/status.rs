@@ -23,6 +23,7 @@ mod divergence;
 mod limits;
 mod members;
 mod reaping;
+mod redis;
 mod security;
 pub mod store;
 pub mod watch;
@@ -207,7 +208,8 @@ pub fn text(paint: Paint, answers: &[Answer<StatusReply>]) -> String {
         + &concerns(paint, answers, usize::MAX)
 }
 
-/// A line for each failure, each full or damaged disk, each node that is away, and each node that hints wait for.
+/// A line for each failure, each full or damaged disk, each node that is away or that hints wait for, and each
+/// allowance that Redis clients lack.
 fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> String {
     let (mut out, mut known) = (String::new(), known(answers));
     known.retain(|status| !is_apart(status));
@@ -216,7 +218,7 @@ fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> Stri
     }
     let lines =
         [full(&known), store::aside(&known), store::damage(&known), indexes(&known), away(&known), hints(&known)];
-    for line in lines.concat() {
+    for line in lines.concat().into_iter().chain(redis::refusals(&known)) {
         out += &format!("{}\n", paint.yellow(&wrapped(&line, width)));
     }
     out
@@ -386,6 +388,7 @@ fn node_json(status: &StatusReply) -> Value {
         "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold, "settings": status.settings,
         "reaping": status.reaping.as_ref().map(reaping::json), "index": index,
         "quotas": limits::quotas_json(status), "clients": limits::clients_json(status),
+        "redisRefusals": redis::refusals_json(status),
         "store": status.store.as_ref().map(store::json),
         "security": status.security.as_ref().map(security::json),
         "operationsInFlight": status.operations_in_flight, "faults": faults(status.faults.as_ref()),

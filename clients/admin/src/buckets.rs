@@ -42,7 +42,7 @@ pub struct BucketSize {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Size {
-    /// The keys that have a value or a map. An expired one counts until it is reaped.
+    /// The values, maps and Redis keys. An expired one counts until it is reaped.
     pub keys: u64,
     /// The bytes of all records, with their keys, version vectors and tombstones.
     pub bytes: u64,

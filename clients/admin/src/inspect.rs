@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use driftkv_proto::v1::{HeldState, InspectReply, InspectRequest, Layout, Member};
 use serde::Serialize;
-use tonic::Code;
+use tonic::{Code, Status};
 
 use crate::ring::{self, Place};
-use crate::{AdminEndpoint, Error, ask};
+use crate::{AdminEndpoint, Error, RecordKind, ask};
 use held::Writers;
 pub use held::{Dot, Held, Write, Writer};
 
@@ -33,6 +33,8 @@ pub struct Inspection {
     pub key: driftkv_json::Key,
     /// Whether this is the map of the key, and not its value.
     pub is_map: bool,
+    /// Whether this is the key of the Redis API, which is apart from both.
+    pub is_redis: bool,
     /// Its position on the ring, in 32 hexadecimal digits.
     pub position: String,
     /// The partition that holds it.
@@ -169,6 +171,7 @@ pub fn concerned(layout: &Layout, request: &InspectRequest) -> Vec<Member> {
 impl Inspection {
     /// Compares the `replies` to `request`. A member that is [`concerned`] and has no reply counts as silent.
     pub fn new(layout: &Layout, request: &InspectRequest, replies: &[Reply]) -> Inspection {
+        let replies = &Vec::from_iter(replies.iter().map(|reply| checked(request, reply)));
         let place = place(layout, request);
         let mut roles = roles(layout, &place);
         let mut unheard = Vec::new();
@@ -193,6 +196,7 @@ impl Inspection {
         Inspection {
             key: driftkv_json::Key::new(bucket, &request.key),
             is_map: request.is_map,
+            is_redis: request.is_redis,
             position: format!("{:032x}", place.position),
             partition: place.partition,
             partitions: layout.partitions,
@@ -243,8 +247,16 @@ impl Outcome {
 }
 
 fn place(layout: &Layout, request: &InspectRequest) -> Place {
-    let position = if request.is_map { ring::map_position } else { ring::position };
-    ring::place_at(layout, position(&request.bucket, &request.key))
+    ring::place_at(layout, RecordKind::of(request.is_map, request.is_redis).position(&request.bucket, &request.key))
+}
+
+/// A node of a release without the Redis API shows the value of the key instead, which must not pass for a Redis key.
+fn checked(request: &InspectRequest, (member, reply): &Reply) -> Reply {
+    let mut writes = reply.iter().flat_map(states).flat_map(|state| &state.writes);
+    if request.is_redis && writes.any(|write| write.kind == "value") {
+        return (member.clone(), Err(Error::Call { node: member.name.clone(), status: Status::unimplemented("") }));
+    }
+    (member.clone(), reply.clone())
 }
 
 fn roles(layout: &Layout, place: &Place) -> Vec<(Member, Role)> {

@@ -8,7 +8,7 @@
 //! - [`health`]: what the answers of nodes mean
 //! - [`settle`]: turns processes into a cluster
 //! - [`membership`]: who must join or leave
-//! - [`ring`]: where a key lives
+//! - [`RecordKind`] and [`ring`]: where a key lives
 //! - [`inspect`]: what each node holds of a key
 //! - [`buckets`] and [`damage`]: what the members store, and what they have damaged
 //!
@@ -22,6 +22,7 @@ mod endpoint;
 mod error;
 pub mod health;
 pub mod inspect;
+mod kind;
 pub mod membership;
 mod refusal;
 pub mod ring;
@@ -35,4 +36,5 @@ pub use ask::{
 pub use driftkv_client::NodeState;
 pub use endpoint::AdminEndpoint;
 pub use error::Error;
+pub use kind::RecordKind;
 pub use refusal::Refusal;

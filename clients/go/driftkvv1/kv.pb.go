@@ -23,6 +23,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// What a key of the Redis API holds. Its entries are all values, and have the expiry of the key.
+type RedisType int32
+
+const (
+	RedisType_REDIS_TYPE_UNSPECIFIED RedisType = 0 // the key is missing
+	RedisType_REDIS_TYPE_STRING      RedisType = 1 // one entry with the empty name
+	RedisType_REDIS_TYPE_HASH        RedisType = 2
+	RedisType_REDIS_TYPE_SET         RedisType = 3 // the names are the members, and the values are empty
+)
+
+// Enum value maps for RedisType.
+var (
+	RedisType_name = map[int32]string{
+		0: "REDIS_TYPE_UNSPECIFIED",
+		1: "REDIS_TYPE_STRING",
+		2: "REDIS_TYPE_HASH",
+		3: "REDIS_TYPE_SET",
+	}
+	RedisType_value = map[string]int32{
+		"REDIS_TYPE_UNSPECIFIED": 0,
+		"REDIS_TYPE_STRING":      1,
+		"REDIS_TYPE_HASH":        2,
+		"REDIS_TYPE_SET":         3,
+	}
+)
+
+func (x RedisType) Enum() *RedisType {
+	p := new(RedisType)
+	*p = x
+	return p
+}
+
+func (x RedisType) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RedisType) Descriptor() protoreflect.EnumDescriptor {
+	return file_driftkv_v1_kv_proto_enumTypes[0].Descriptor()
+}
+
+func (RedisType) Type() protoreflect.EnumType {
+	return &file_driftkv_v1_kv_proto_enumTypes[0]
+}
+
+func (x RedisType) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RedisType.Descriptor instead.
+func (RedisType) EnumDescriptor() ([]byte, []int) {
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{0}
+}
+
 type ReadMode int32
 
 const (
@@ -58,11 +111,11 @@ func (x ReadMode) String() string {
 }
 
 func (ReadMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_driftkv_v1_kv_proto_enumTypes[0].Descriptor()
+	return file_driftkv_v1_kv_proto_enumTypes[1].Descriptor()
 }
 
 func (ReadMode) Type() protoreflect.EnumType {
-	return &file_driftkv_v1_kv_proto_enumTypes[0]
+	return &file_driftkv_v1_kv_proto_enumTypes[1]
 }
 
 func (x ReadMode) Number() protoreflect.EnumNumber {
@@ -71,7 +124,7 @@ func (x ReadMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReadMode.Descriptor instead.
 func (ReadMode) EnumDescriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{0}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{1}
 }
 
 // What a put does with what is already there. In a cluster with a leader there are no siblings. A put with a
@@ -119,11 +172,11 @@ func (x Intent) String() string {
 }
 
 func (Intent) Descriptor() protoreflect.EnumDescriptor {
-	return file_driftkv_v1_kv_proto_enumTypes[1].Descriptor()
+	return file_driftkv_v1_kv_proto_enumTypes[2].Descriptor()
 }
 
 func (Intent) Type() protoreflect.EnumType {
-	return &file_driftkv_v1_kv_proto_enumTypes[1]
+	return &file_driftkv_v1_kv_proto_enumTypes[2]
 }
 
 func (x Intent) Number() protoreflect.EnumNumber {
@@ -132,7 +185,7 @@ func (x Intent) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Intent.Descriptor instead.
 func (Intent) EnumDescriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{1}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{2}
 }
 
 // Why a request failed. Each comment ends with the gRPC code that a unary call returns for it.
@@ -229,11 +282,11 @@ func (x ErrorCode) String() string {
 }
 
 func (ErrorCode) Descriptor() protoreflect.EnumDescriptor {
-	return file_driftkv_v1_kv_proto_enumTypes[2].Descriptor()
+	return file_driftkv_v1_kv_proto_enumTypes[3].Descriptor()
 }
 
 func (ErrorCode) Type() protoreflect.EnumType {
-	return &file_driftkv_v1_kv_proto_enumTypes[2]
+	return &file_driftkv_v1_kv_proto_enumTypes[3]
 }
 
 func (x ErrorCode) Number() protoreflect.EnumNumber {
@@ -242,7 +295,7 @@ func (x ErrorCode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ErrorCode.Descriptor instead.
 func (ErrorCode) EnumDescriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{2}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{3}
 }
 
 type WatchRequest struct {
@@ -645,7 +698,9 @@ type ListRequest struct {
 	ReplyBytesMax uint32 `protobuf:"varint,9,opt,name=reply_bytes_max,json=replyBytesMax,proto3" json:"reply_bytes_max,omitempty"`
 	// Lists maps too. Without this, a listing with values is refused (INVALID_ARGUMENT) when it meets a map that it
 	// would have to leave out, so that an old program cannot take half of the data for all of it.
-	WithMaps      bool `protobuf:"varint,10,opt,name=with_maps,json=withMaps,proto3" json:"with_maps,omitempty"`
+	WithMaps bool `protobuf:"varint,10,opt,name=with_maps,json=withMaps,proto3" json:"with_maps,omitempty"`
+	// The same for the keys of the Redis API.
+	WithRedis     bool `protobuf:"varint,11,opt,name=with_redis,json=withRedis,proto3" json:"with_redis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -750,6 +805,13 @@ func (x *ListRequest) GetWithMaps() bool {
 	return false
 }
 
+func (x *ListRequest) GetWithRedis() bool {
+	if x != nil {
+		return x.WithRedis
+	}
+	return false
+}
+
 type ListReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          []*ListedKey           `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`                                          // may be few or none although more follow
@@ -806,10 +868,12 @@ type ListedKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Bucket        string                 `protobuf:"bytes,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
 	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	Values        [][]byte               `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`                                        // the live siblings, if they were asked for
-	ExpiresAtMs   []uint64               `protobuf:"varint,4,rep,packed,name=expires_at_ms,json=expiresAtMs,proto3" json:"expires_at_ms,omitempty"` // for each of them, as in Sibling; empty if none expires
-	IsMap         bool                   `protobuf:"varint,5,opt,name=is_map,json=isMap,proto3" json:"is_map,omitempty"`                            // a key that has a map and a value is listed twice
-	Entries       []*Entry               `protobuf:"bytes,6,rep,name=entries,proto3" json:"entries,omitempty"`                                      // of a map, if values were asked for
+	Values        [][]byte               `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`                                                   // the live siblings, if they were asked for
+	ExpiresAtMs   []uint64               `protobuf:"varint,4,rep,packed,name=expires_at_ms,json=expiresAtMs,proto3" json:"expires_at_ms,omitempty"`            // for each of them, as in Sibling; empty if none expires
+	IsMap         bool                   `protobuf:"varint,5,opt,name=is_map,json=isMap,proto3" json:"is_map,omitempty"`                                       // a key that has a map and a value is listed twice
+	Entries       []*Entry               `protobuf:"bytes,6,rep,name=entries,proto3" json:"entries,omitempty"`                                                 // of a map or a Redis key, if values were asked for
+	IsRedis       bool                   `protobuf:"varint,7,opt,name=is_redis,json=isRedis,proto3" json:"is_redis,omitempty"`                                 // a Redis key is apart from the value and the map of the same key
+	RedisType     RedisType              `protobuf:"varint,8,opt,name=redis_type,json=redisType,proto3,enum=driftkv.v1.RedisType" json:"redis_type,omitempty"` // of a Redis key, if values were asked for
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -886,6 +950,20 @@ func (x *ListedKey) GetEntries() []*Entry {
 	return nil
 }
 
+func (x *ListedKey) GetIsRedis() bool {
+	if x != nil {
+		return x.IsRedis
+	}
+	return false
+}
+
+func (x *ListedKey) GetRedisType() RedisType {
+	if x != nil {
+		return x.RedisType
+	}
+	return RedisType_REDIS_TYPE_UNSPECIFIED
+}
+
 // The quorums and the time limit of one request. Zero and absent mean the default of the bucket, or of the cluster.
 type Options struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -959,7 +1037,9 @@ type GetRequest struct {
 	ReplyBytesMax uint32 `protobuf:"varint,5,opt,name=reply_bytes_max,json=replyBytesMax,proto3" json:"reply_bytes_max,omitempty"`
 	// How old the answer to an eventual read may be, in a cluster with a leader. An older one is refused:
 	// TOO_OLD. 0: no limit.
-	MaxAgeMs      uint32 `protobuf:"varint,6,opt,name=max_age_ms,json=maxAgeMs,proto3" json:"max_age_ms,omitempty"`
+	MaxAgeMs uint32 `protobuf:"varint,6,opt,name=max_age_ms,json=maxAgeMs,proto3" json:"max_age_ms,omitempty"`
+	// GetMap reads the key of the Redis API instead of the map. Other calls refuse this.
+	IsRedis       bool `protobuf:"varint,7,opt,name=is_redis,json=isRedis,proto3" json:"is_redis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1034,6 +1114,13 @@ func (x *GetRequest) GetMaxAgeMs() uint32 {
 		return x.MaxAgeMs
 	}
 	return 0
+}
+
+func (x *GetRequest) GetIsRedis() bool {
+	if x != nil {
+		return x.IsRedis
+	}
+	return false
 }
 
 type Sibling struct {
@@ -1676,7 +1763,9 @@ type UpdateRequest struct {
 	Options   *Options               `protobuf:"bytes,7,opt,name=options,proto3" json:"options,omitempty"`
 	// How long the fields that are put live, and the counters that begin with this update. A counter that exists
 	// keeps its expiry. Missing: the default of the bucket, or of the cluster. 0: for ever.
-	TtlMs         *uint64 `protobuf:"varint,8,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
+	TtlMs *uint64 `protobuf:"varint,8,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
+	// Writes the key of the Redis API instead of the map. `changes`, `clear` and `ttl_ms` must be empty then.
+	Redis         *RedisImport `protobuf:"bytes,9,opt,name=redis,proto3" json:"redis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1767,6 +1856,82 @@ func (x *UpdateRequest) GetTtlMs() uint64 {
 	return 0
 }
 
+func (x *UpdateRequest) GetRedis() *RedisImport {
+	if x != nil {
+		return x.Redis
+	}
+	return nil
+}
+
+// A whole key of the Redis API, from an export. It may have eight times the limits of a map.
+type RedisImport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Type          RedisType              `protobuf:"varint,1,opt,name=type,proto3,enum=driftkv.v1.RedisType" json:"type,omitempty"`          // UNSPECIFIED, without entries, deletes the key
+	Entries       []*Entry               `protobuf:"bytes,2,rep,name=entries,proto3" json:"entries,omitempty"`                               // their own expiries do not count
+	ExpiresAtMs   uint64                 `protobuf:"varint,3,opt,name=expires_at_ms,json=expiresAtMs,proto3" json:"expires_at_ms,omitempty"` // in milliseconds since 1970; 0: never
+	Overwrites    bool                   `protobuf:"varint,4,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                        // otherwise a key that exists stays as it is
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RedisImport) Reset() {
+	*x = RedisImport{}
+	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RedisImport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RedisImport) ProtoMessage() {}
+
+func (x *RedisImport) ProtoReflect() protoreflect.Message {
+	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RedisImport.ProtoReflect.Descriptor instead.
+func (*RedisImport) Descriptor() ([]byte, []int) {
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *RedisImport) GetType() RedisType {
+	if x != nil {
+		return x.Type
+	}
+	return RedisType_REDIS_TYPE_UNSPECIFIED
+}
+
+func (x *RedisImport) GetEntries() []*Entry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *RedisImport) GetExpiresAtMs() uint64 {
+	if x != nil {
+		return x.ExpiresAtMs
+	}
+	return 0
+}
+
+func (x *RedisImport) GetOverwrites() bool {
+	if x != nil {
+		return x.Overwrites
+	}
+	return false
+}
+
 // What an update does to one name. A set is a map of empty fields, and a lone counter has the empty name.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1784,7 +1949,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1961,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +1974,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{18}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Change) GetName() []byte {
@@ -1906,7 +2071,7 @@ type Imported struct {
 
 func (x *Imported) Reset() {
 	*x = Imported{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1918,7 +2083,7 @@ func (x *Imported) String() string {
 func (*Imported) ProtoMessage() {}
 
 func (x *Imported) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1931,7 +2096,7 @@ func (x *Imported) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Imported.ProtoReflect.Descriptor instead.
 func (*Imported) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{19}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Imported) GetWhat() isImported_What {
@@ -1998,7 +2163,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2175,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2188,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{20}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Entry) GetName() []byte {
@@ -2087,18 +2252,20 @@ type MapReply struct {
 	// counts may lack concurrent increments.
 	Entries       []*Entry  `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
 	Achieved      *Achieved `protobuf:"bytes,2,opt,name=achieved,proto3" json:"achieved,omitempty"`
-	By            *Answerer `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`                                             // missing in leaderless clusters
-	WasApplied    bool      `protobuf:"varint,4,opt,name=was_applied,json=wasApplied,proto3" json:"was_applied,omitempty"`          // an earlier attempt of this update had already been applied
-	RequestId     []byte    `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`              // of an update
-	LayoutVersion uint64    `protobuf:"varint,6,opt,name=layout_version,json=layoutVersion,proto3" json:"layout_version,omitempty"` // as in GetReply
-	Nodes         []uint64  `protobuf:"fixed64,7,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`                              // as in GetReply
+	By            *Answerer `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`                                                           // missing in leaderless clusters
+	WasApplied    bool      `protobuf:"varint,4,opt,name=was_applied,json=wasApplied,proto3" json:"was_applied,omitempty"`                        // an earlier attempt of this update had already been applied
+	RequestId     []byte    `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`                            // of an update
+	LayoutVersion uint64    `protobuf:"varint,6,opt,name=layout_version,json=layoutVersion,proto3" json:"layout_version,omitempty"`               // as in GetReply
+	Nodes         []uint64  `protobuf:"fixed64,7,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`                                            // as in GetReply
+	RedisType     RedisType `protobuf:"varint,8,opt,name=redis_type,json=redisType,proto3,enum=driftkv.v1.RedisType" json:"redis_type,omitempty"` // of a Redis key that was read
+	WasKept       bool      `protobuf:"varint,9,opt,name=was_kept,json=wasKept,proto3" json:"was_kept,omitempty"`                                 // a RedisImport has left a key as it was
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MapReply) Reset() {
 	*x = MapReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2110,7 +2277,7 @@ func (x *MapReply) String() string {
 func (*MapReply) ProtoMessage() {}
 
 func (x *MapReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2123,7 +2290,7 @@ func (x *MapReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapReply.ProtoReflect.Descriptor instead.
 func (*MapReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{21}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MapReply) GetEntries() []*Entry {
@@ -2175,6 +2342,20 @@ func (x *MapReply) GetNodes() []uint64 {
 	return nil
 }
 
+func (x *MapReply) GetRedisType() RedisType {
+	if x != nil {
+		return x.RedisType
+	}
+	return RedisType_REDIS_TYPE_UNSPECIFIED
+}
+
+func (x *MapReply) GetWasKept() bool {
+	if x != nil {
+		return x.WasKept
+	}
+	return false
+}
+
 type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // chosen by the client, unique among those in flight
@@ -2197,7 +2378,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2390,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2403,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{22}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SessionRequest) GetId() uint64 {
@@ -2348,7 +2529,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[23]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2360,7 +2541,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[23]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2373,7 +2554,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{23}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SessionReply) GetId() uint64 {
@@ -2471,7 +2652,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[24]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2664,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[24]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2677,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{24}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Error) GetCode() ErrorCode {
@@ -2585,7 +2766,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\bRingNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\"\xad\x02\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\"\xcc\x02\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x1f\n" +
 	"\vall_buckets\x18\x02 \x01(\bR\n" +
@@ -2600,22 +2781,27 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x06prefix\x18\b \x01(\fR\x06prefix\x12&\n" +
 	"\x0freply_bytes_max\x18\t \x01(\rR\rreplyBytesMax\x12\x1b\n" +
 	"\twith_maps\x18\n" +
-	" \x01(\bR\bwithMaps\"^\n" +
+	" \x01(\bR\bwithMaps\x12\x1d\n" +
+	"\n" +
+	"with_redis\x18\v \x01(\bR\twithRedis\"^\n" +
 	"\tListReply\x12)\n" +
 	"\x04keys\x18\x01 \x03(\v2\x15.driftkv.v1.ListedKeyR\x04keys\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\fR\rnextPageToken\"\xb5\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\fR\rnextPageToken\"\x86\x02\n" +
 	"\tListedKey\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x16\n" +
 	"\x06values\x18\x03 \x03(\fR\x06values\x12\"\n" +
 	"\rexpires_at_ms\x18\x04 \x03(\x04R\vexpiresAtMs\x12\x15\n" +
 	"\x06is_map\x18\x05 \x01(\bR\x05isMap\x12+\n" +
-	"\aentries\x18\x06 \x03(\v2\x11.driftkv.v1.EntryR\aentries\"D\n" +
+	"\aentries\x18\x06 \x03(\v2\x11.driftkv.v1.EntryR\aentries\x12\x19\n" +
+	"\bis_redis\x18\a \x01(\bR\aisRedis\x124\n" +
+	"\n" +
+	"redis_type\x18\b \x01(\x0e2\x15.driftkv.v1.RedisTypeR\tredisType\"D\n" +
 	"\aOptions\x12\f\n" +
 	"\x01r\x18\x01 \x01(\rR\x01r\x12\f\n" +
 	"\x01w\x18\x02 \x01(\rR\x01w\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x03 \x01(\rR\ttimeoutMs\"\xd5\x01\n" +
+	"timeout_ms\x18\x03 \x01(\rR\ttimeoutMs\"\xf0\x01\n" +
 	"\n" +
 	"GetRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
@@ -2624,7 +2810,8 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\aoptions\x18\x04 \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\x12&\n" +
 	"\x0freply_bytes_max\x18\x05 \x01(\rR\rreplyBytesMax\x12\x1c\n" +
 	"\n" +
-	"max_age_ms\x18\x06 \x01(\rR\bmaxAgeMs\"b\n" +
+	"max_age_ms\x18\x06 \x01(\rR\bmaxAgeMs\x12\x19\n" +
+	"\bis_redis\x18\a \x01(\bR\aisRedis\"b\n" +
 	"\aSibling\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x1d\n" +
 	"\n" +
@@ -2684,7 +2871,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"request_id\x18\x05 \x01(\fR\trequestId\x12$\n" +
 	"\x02by\x18\x06 \x01(\v2\x14.driftkv.v1.AnswererR\x02by\x12%\n" +
 	"\x0elayout_version\x18\a \x01(\x04R\rlayoutVersion\x12\x14\n" +
-	"\x05nodes\x18\b \x03(\x06R\x05nodes\"\x8d\x02\n" +
+	"\x05nodes\x18\b \x03(\x06R\x05nodes\"\xbc\x02\n" +
 	"\rUpdateRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12,\n" +
@@ -2694,8 +2881,16 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"request_id\x18\x05 \x01(\fR\trequestId\x12\x19\n" +
 	"\bis_retry\x18\x06 \x01(\bR\aisRetry\x12-\n" +
 	"\aoptions\x18\a \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\x12\x1a\n" +
-	"\x06ttl_ms\x18\b \x01(\x04H\x00R\x05ttlMs\x88\x01\x01B\t\n" +
-	"\a_ttl_ms\"\x9a\x01\n" +
+	"\x06ttl_ms\x18\b \x01(\x04H\x00R\x05ttlMs\x88\x01\x01\x12-\n" +
+	"\x05redis\x18\t \x01(\v2\x17.driftkv.v1.RedisImportR\x05redisB\t\n" +
+	"\a_ttl_ms\"\xa9\x01\n" +
+	"\vRedisImport\x12)\n" +
+	"\x04type\x18\x01 \x01(\x0e2\x15.driftkv.v1.RedisTypeR\x04type\x12+\n" +
+	"\aentries\x18\x02 \x03(\v2\x11.driftkv.v1.EntryR\aentries\x12\"\n" +
+	"\rexpires_at_ms\x18\x03 \x01(\x04R\vexpiresAtMs\x12\x1e\n" +
+	"\n" +
+	"overwrites\x18\x04 \x01(\bR\n" +
+	"overwrites\"\x9a\x01\n" +
 	"\x06Change\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x03put\x18\x02 \x01(\fH\x00R\x03put\x12\x12\n" +
@@ -2715,7 +2910,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fH\x00R\x05value\x12\x16\n" +
 	"\x05count\x18\x03 \x01(\x12H\x00R\x05count\x12\"\n" +
 	"\rexpires_at_ms\x18\x04 \x01(\x04R\vexpiresAtMsB\x06\n" +
-	"\x04what\"\x8c\x02\n" +
+	"\x04what\"\xdd\x02\n" +
 	"\bMapReply\x12+\n" +
 	"\aentries\x18\x01 \x03(\v2\x11.driftkv.v1.EntryR\aentries\x120\n" +
 	"\bachieved\x18\x02 \x01(\v2\x14.driftkv.v1.AchievedR\bachieved\x12$\n" +
@@ -2725,7 +2920,10 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\fR\trequestId\x12%\n" +
 	"\x0elayout_version\x18\x06 \x01(\x04R\rlayoutVersion\x12\x14\n" +
-	"\x05nodes\x18\a \x03(\x06R\x05nodes\"\xd8\x02\n" +
+	"\x05nodes\x18\a \x03(\x06R\x05nodes\x124\n" +
+	"\n" +
+	"redis_type\x18\b \x01(\x0e2\x15.driftkv.v1.RedisTypeR\tredisType\x12\x19\n" +
+	"\bwas_kept\x18\t \x01(\bR\awasKept\"\xd8\x02\n" +
 	"\x0eSessionRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x03get\x18\x02 \x01(\v2\x16.driftkv.v1.GetRequestH\x00R\x03get\x12*\n" +
@@ -2750,7 +2948,12 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x03got\x18\x04 \x01(\rR\x03got\x12#\n" +
 	"\rmaybe_applied\x18\x05 \x01(\bR\fmaybeApplied\x12\x1c\n" +
 	"\tprimaries\x18\x06 \x01(\rR\tprimaries\x12\x1c\n" +
-	"\tfallbacks\x18\a \x01(\rR\tfallbacks*W\n" +
+	"\tfallbacks\x18\a \x01(\rR\tfallbacks*g\n" +
+	"\tRedisType\x12\x1a\n" +
+	"\x16REDIS_TYPE_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11REDIS_TYPE_STRING\x10\x01\x12\x13\n" +
+	"\x0fREDIS_TYPE_HASH\x10\x02\x12\x12\n" +
+	"\x0eREDIS_TYPE_SET\x10\x03*W\n" +
 	"\bReadMode\x12\x16\n" +
 	"\x12READ_MODE_EVENTUAL\x10\x00\x12\x17\n" +
 	"\x13READ_MODE_MONOTONIC\x10\x01\x12\x1a\n" +
@@ -2804,95 +3007,102 @@ func file_driftkv_v1_kv_proto_rawDescGZIP() []byte {
 	return file_driftkv_v1_kv_proto_rawDescData
 }
 
-var file_driftkv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_driftkv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_driftkv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_driftkv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_driftkv_v1_kv_proto_goTypes = []any{
-	(ReadMode)(0),          // 0: driftkv.v1.ReadMode
-	(Intent)(0),            // 1: driftkv.v1.Intent
-	(ErrorCode)(0),         // 2: driftkv.v1.ErrorCode
-	(*WatchRequest)(nil),   // 3: driftkv.v1.WatchRequest
-	(*WatchReply)(nil),     // 4: driftkv.v1.WatchReply
-	(*RingRequest)(nil),    // 5: driftkv.v1.RingRequest
-	(*RingReply)(nil),      // 6: driftkv.v1.RingReply
-	(*RingNode)(nil),       // 7: driftkv.v1.RingNode
-	(*ListRequest)(nil),    // 8: driftkv.v1.ListRequest
-	(*ListReply)(nil),      // 9: driftkv.v1.ListReply
-	(*ListedKey)(nil),      // 10: driftkv.v1.ListedKey
-	(*Options)(nil),        // 11: driftkv.v1.Options
-	(*GetRequest)(nil),     // 12: driftkv.v1.GetRequest
-	(*Sibling)(nil),        // 13: driftkv.v1.Sibling
-	(*GetReply)(nil),       // 14: driftkv.v1.GetReply
-	(*Answerer)(nil),       // 15: driftkv.v1.Answerer
-	(*Achieved)(nil),       // 16: driftkv.v1.Achieved
-	(*PutRequest)(nil),     // 17: driftkv.v1.PutRequest
-	(*DeleteRequest)(nil),  // 18: driftkv.v1.DeleteRequest
-	(*PutReply)(nil),       // 19: driftkv.v1.PutReply
-	(*UpdateRequest)(nil),  // 20: driftkv.v1.UpdateRequest
-	(*Change)(nil),         // 21: driftkv.v1.Change
-	(*Imported)(nil),       // 22: driftkv.v1.Imported
-	(*Entry)(nil),          // 23: driftkv.v1.Entry
-	(*MapReply)(nil),       // 24: driftkv.v1.MapReply
-	(*SessionRequest)(nil), // 25: driftkv.v1.SessionRequest
-	(*SessionReply)(nil),   // 26: driftkv.v1.SessionReply
-	(*Error)(nil),          // 27: driftkv.v1.Error
+	(RedisType)(0),         // 0: driftkv.v1.RedisType
+	(ReadMode)(0),          // 1: driftkv.v1.ReadMode
+	(Intent)(0),            // 2: driftkv.v1.Intent
+	(ErrorCode)(0),         // 3: driftkv.v1.ErrorCode
+	(*WatchRequest)(nil),   // 4: driftkv.v1.WatchRequest
+	(*WatchReply)(nil),     // 5: driftkv.v1.WatchReply
+	(*RingRequest)(nil),    // 6: driftkv.v1.RingRequest
+	(*RingReply)(nil),      // 7: driftkv.v1.RingReply
+	(*RingNode)(nil),       // 8: driftkv.v1.RingNode
+	(*ListRequest)(nil),    // 9: driftkv.v1.ListRequest
+	(*ListReply)(nil),      // 10: driftkv.v1.ListReply
+	(*ListedKey)(nil),      // 11: driftkv.v1.ListedKey
+	(*Options)(nil),        // 12: driftkv.v1.Options
+	(*GetRequest)(nil),     // 13: driftkv.v1.GetRequest
+	(*Sibling)(nil),        // 14: driftkv.v1.Sibling
+	(*GetReply)(nil),       // 15: driftkv.v1.GetReply
+	(*Answerer)(nil),       // 16: driftkv.v1.Answerer
+	(*Achieved)(nil),       // 17: driftkv.v1.Achieved
+	(*PutRequest)(nil),     // 18: driftkv.v1.PutRequest
+	(*DeleteRequest)(nil),  // 19: driftkv.v1.DeleteRequest
+	(*PutReply)(nil),       // 20: driftkv.v1.PutReply
+	(*UpdateRequest)(nil),  // 21: driftkv.v1.UpdateRequest
+	(*RedisImport)(nil),    // 22: driftkv.v1.RedisImport
+	(*Change)(nil),         // 23: driftkv.v1.Change
+	(*Imported)(nil),       // 24: driftkv.v1.Imported
+	(*Entry)(nil),          // 25: driftkv.v1.Entry
+	(*MapReply)(nil),       // 26: driftkv.v1.MapReply
+	(*SessionRequest)(nil), // 27: driftkv.v1.SessionRequest
+	(*SessionReply)(nil),   // 28: driftkv.v1.SessionReply
+	(*Error)(nil),          // 29: driftkv.v1.Error
 }
 var file_driftkv_v1_kv_proto_depIdxs = []int32{
-	12, // 0: driftkv.v1.WatchRequest.get:type_name -> driftkv.v1.GetRequest
-	14, // 1: driftkv.v1.WatchReply.get:type_name -> driftkv.v1.GetReply
-	24, // 2: driftkv.v1.WatchReply.map:type_name -> driftkv.v1.MapReply
-	7,  // 3: driftkv.v1.RingReply.nodes:type_name -> driftkv.v1.RingNode
-	10, // 4: driftkv.v1.ListReply.keys:type_name -> driftkv.v1.ListedKey
-	23, // 5: driftkv.v1.ListedKey.entries:type_name -> driftkv.v1.Entry
-	0,  // 6: driftkv.v1.GetRequest.mode:type_name -> driftkv.v1.ReadMode
-	11, // 7: driftkv.v1.GetRequest.options:type_name -> driftkv.v1.Options
-	13, // 8: driftkv.v1.GetReply.siblings:type_name -> driftkv.v1.Sibling
-	16, // 9: driftkv.v1.GetReply.achieved:type_name -> driftkv.v1.Achieved
-	15, // 10: driftkv.v1.GetReply.by:type_name -> driftkv.v1.Answerer
-	1,  // 11: driftkv.v1.PutRequest.intent:type_name -> driftkv.v1.Intent
-	11, // 12: driftkv.v1.PutRequest.options:type_name -> driftkv.v1.Options
-	1,  // 13: driftkv.v1.DeleteRequest.intent:type_name -> driftkv.v1.Intent
-	11, // 14: driftkv.v1.DeleteRequest.options:type_name -> driftkv.v1.Options
-	16, // 15: driftkv.v1.PutReply.achieved:type_name -> driftkv.v1.Achieved
-	15, // 16: driftkv.v1.PutReply.by:type_name -> driftkv.v1.Answerer
-	21, // 17: driftkv.v1.UpdateRequest.changes:type_name -> driftkv.v1.Change
-	11, // 18: driftkv.v1.UpdateRequest.options:type_name -> driftkv.v1.Options
-	22, // 19: driftkv.v1.Change.imported:type_name -> driftkv.v1.Imported
-	23, // 20: driftkv.v1.MapReply.entries:type_name -> driftkv.v1.Entry
-	16, // 21: driftkv.v1.MapReply.achieved:type_name -> driftkv.v1.Achieved
-	15, // 22: driftkv.v1.MapReply.by:type_name -> driftkv.v1.Answerer
-	12, // 23: driftkv.v1.SessionRequest.get:type_name -> driftkv.v1.GetRequest
-	17, // 24: driftkv.v1.SessionRequest.put:type_name -> driftkv.v1.PutRequest
-	18, // 25: driftkv.v1.SessionRequest.delete:type_name -> driftkv.v1.DeleteRequest
-	20, // 26: driftkv.v1.SessionRequest.update:type_name -> driftkv.v1.UpdateRequest
-	12, // 27: driftkv.v1.SessionRequest.get_map:type_name -> driftkv.v1.GetRequest
-	14, // 28: driftkv.v1.SessionReply.get:type_name -> driftkv.v1.GetReply
-	19, // 29: driftkv.v1.SessionReply.put:type_name -> driftkv.v1.PutReply
-	27, // 30: driftkv.v1.SessionReply.error:type_name -> driftkv.v1.Error
-	24, // 31: driftkv.v1.SessionReply.map:type_name -> driftkv.v1.MapReply
-	2,  // 32: driftkv.v1.Error.code:type_name -> driftkv.v1.ErrorCode
-	12, // 33: driftkv.v1.Kv.Get:input_type -> driftkv.v1.GetRequest
-	17, // 34: driftkv.v1.Kv.Put:input_type -> driftkv.v1.PutRequest
-	18, // 35: driftkv.v1.Kv.Delete:input_type -> driftkv.v1.DeleteRequest
-	25, // 36: driftkv.v1.Kv.Session:input_type -> driftkv.v1.SessionRequest
-	8,  // 37: driftkv.v1.Kv.List:input_type -> driftkv.v1.ListRequest
-	20, // 38: driftkv.v1.Kv.Update:input_type -> driftkv.v1.UpdateRequest
-	12, // 39: driftkv.v1.Kv.GetMap:input_type -> driftkv.v1.GetRequest
-	5,  // 40: driftkv.v1.Kv.GetRing:input_type -> driftkv.v1.RingRequest
-	3,  // 41: driftkv.v1.Kv.Watch:input_type -> driftkv.v1.WatchRequest
-	14, // 42: driftkv.v1.Kv.Get:output_type -> driftkv.v1.GetReply
-	19, // 43: driftkv.v1.Kv.Put:output_type -> driftkv.v1.PutReply
-	19, // 44: driftkv.v1.Kv.Delete:output_type -> driftkv.v1.PutReply
-	26, // 45: driftkv.v1.Kv.Session:output_type -> driftkv.v1.SessionReply
-	9,  // 46: driftkv.v1.Kv.List:output_type -> driftkv.v1.ListReply
-	24, // 47: driftkv.v1.Kv.Update:output_type -> driftkv.v1.MapReply
-	24, // 48: driftkv.v1.Kv.GetMap:output_type -> driftkv.v1.MapReply
-	6,  // 49: driftkv.v1.Kv.GetRing:output_type -> driftkv.v1.RingReply
-	4,  // 50: driftkv.v1.Kv.Watch:output_type -> driftkv.v1.WatchReply
-	42, // [42:51] is the sub-list for method output_type
-	33, // [33:42] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	13, // 0: driftkv.v1.WatchRequest.get:type_name -> driftkv.v1.GetRequest
+	15, // 1: driftkv.v1.WatchReply.get:type_name -> driftkv.v1.GetReply
+	26, // 2: driftkv.v1.WatchReply.map:type_name -> driftkv.v1.MapReply
+	8,  // 3: driftkv.v1.RingReply.nodes:type_name -> driftkv.v1.RingNode
+	11, // 4: driftkv.v1.ListReply.keys:type_name -> driftkv.v1.ListedKey
+	25, // 5: driftkv.v1.ListedKey.entries:type_name -> driftkv.v1.Entry
+	0,  // 6: driftkv.v1.ListedKey.redis_type:type_name -> driftkv.v1.RedisType
+	1,  // 7: driftkv.v1.GetRequest.mode:type_name -> driftkv.v1.ReadMode
+	12, // 8: driftkv.v1.GetRequest.options:type_name -> driftkv.v1.Options
+	14, // 9: driftkv.v1.GetReply.siblings:type_name -> driftkv.v1.Sibling
+	17, // 10: driftkv.v1.GetReply.achieved:type_name -> driftkv.v1.Achieved
+	16, // 11: driftkv.v1.GetReply.by:type_name -> driftkv.v1.Answerer
+	2,  // 12: driftkv.v1.PutRequest.intent:type_name -> driftkv.v1.Intent
+	12, // 13: driftkv.v1.PutRequest.options:type_name -> driftkv.v1.Options
+	2,  // 14: driftkv.v1.DeleteRequest.intent:type_name -> driftkv.v1.Intent
+	12, // 15: driftkv.v1.DeleteRequest.options:type_name -> driftkv.v1.Options
+	17, // 16: driftkv.v1.PutReply.achieved:type_name -> driftkv.v1.Achieved
+	16, // 17: driftkv.v1.PutReply.by:type_name -> driftkv.v1.Answerer
+	23, // 18: driftkv.v1.UpdateRequest.changes:type_name -> driftkv.v1.Change
+	12, // 19: driftkv.v1.UpdateRequest.options:type_name -> driftkv.v1.Options
+	22, // 20: driftkv.v1.UpdateRequest.redis:type_name -> driftkv.v1.RedisImport
+	0,  // 21: driftkv.v1.RedisImport.type:type_name -> driftkv.v1.RedisType
+	25, // 22: driftkv.v1.RedisImport.entries:type_name -> driftkv.v1.Entry
+	24, // 23: driftkv.v1.Change.imported:type_name -> driftkv.v1.Imported
+	25, // 24: driftkv.v1.MapReply.entries:type_name -> driftkv.v1.Entry
+	17, // 25: driftkv.v1.MapReply.achieved:type_name -> driftkv.v1.Achieved
+	16, // 26: driftkv.v1.MapReply.by:type_name -> driftkv.v1.Answerer
+	0,  // 27: driftkv.v1.MapReply.redis_type:type_name -> driftkv.v1.RedisType
+	13, // 28: driftkv.v1.SessionRequest.get:type_name -> driftkv.v1.GetRequest
+	18, // 29: driftkv.v1.SessionRequest.put:type_name -> driftkv.v1.PutRequest
+	19, // 30: driftkv.v1.SessionRequest.delete:type_name -> driftkv.v1.DeleteRequest
+	21, // 31: driftkv.v1.SessionRequest.update:type_name -> driftkv.v1.UpdateRequest
+	13, // 32: driftkv.v1.SessionRequest.get_map:type_name -> driftkv.v1.GetRequest
+	15, // 33: driftkv.v1.SessionReply.get:type_name -> driftkv.v1.GetReply
+	20, // 34: driftkv.v1.SessionReply.put:type_name -> driftkv.v1.PutReply
+	29, // 35: driftkv.v1.SessionReply.error:type_name -> driftkv.v1.Error
+	26, // 36: driftkv.v1.SessionReply.map:type_name -> driftkv.v1.MapReply
+	3,  // 37: driftkv.v1.Error.code:type_name -> driftkv.v1.ErrorCode
+	13, // 38: driftkv.v1.Kv.Get:input_type -> driftkv.v1.GetRequest
+	18, // 39: driftkv.v1.Kv.Put:input_type -> driftkv.v1.PutRequest
+	19, // 40: driftkv.v1.Kv.Delete:input_type -> driftkv.v1.DeleteRequest
+	27, // 41: driftkv.v1.Kv.Session:input_type -> driftkv.v1.SessionRequest
+	9,  // 42: driftkv.v1.Kv.List:input_type -> driftkv.v1.ListRequest
+	21, // 43: driftkv.v1.Kv.Update:input_type -> driftkv.v1.UpdateRequest
+	13, // 44: driftkv.v1.Kv.GetMap:input_type -> driftkv.v1.GetRequest
+	6,  // 45: driftkv.v1.Kv.GetRing:input_type -> driftkv.v1.RingRequest
+	4,  // 46: driftkv.v1.Kv.Watch:input_type -> driftkv.v1.WatchRequest
+	15, // 47: driftkv.v1.Kv.Get:output_type -> driftkv.v1.GetReply
+	20, // 48: driftkv.v1.Kv.Put:output_type -> driftkv.v1.PutReply
+	20, // 49: driftkv.v1.Kv.Delete:output_type -> driftkv.v1.PutReply
+	28, // 50: driftkv.v1.Kv.Session:output_type -> driftkv.v1.SessionReply
+	10, // 51: driftkv.v1.Kv.List:output_type -> driftkv.v1.ListReply
+	26, // 52: driftkv.v1.Kv.Update:output_type -> driftkv.v1.MapReply
+	26, // 53: driftkv.v1.Kv.GetMap:output_type -> driftkv.v1.MapReply
+	7,  // 54: driftkv.v1.Kv.GetRing:output_type -> driftkv.v1.RingReply
+	5,  // 55: driftkv.v1.Kv.Watch:output_type -> driftkv.v1.WatchReply
+	47, // [47:56] is the sub-list for method output_type
+	38, // [38:47] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_driftkv_v1_kv_proto_init() }
@@ -2907,28 +3117,28 @@ func file_driftkv_v1_kv_proto_init() {
 	file_driftkv_v1_kv_proto_msgTypes[12].OneofWrappers = []any{}
 	file_driftkv_v1_kv_proto_msgTypes[14].OneofWrappers = []any{}
 	file_driftkv_v1_kv_proto_msgTypes[17].OneofWrappers = []any{}
-	file_driftkv_v1_kv_proto_msgTypes[18].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[19].OneofWrappers = []any{
 		(*Change_Put)(nil),
 		(*Change_Add)(nil),
 		(*Change_Remove)(nil),
 		(*Change_Imported)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[19].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[20].OneofWrappers = []any{
 		(*Imported_Value)(nil),
 		(*Imported_Count)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[20].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[21].OneofWrappers = []any{
 		(*Entry_Value)(nil),
 		(*Entry_Count)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[22].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[23].OneofWrappers = []any{
 		(*SessionRequest_Get)(nil),
 		(*SessionRequest_Put)(nil),
 		(*SessionRequest_Delete)(nil),
 		(*SessionRequest_Update)(nil),
 		(*SessionRequest_GetMap)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[23].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[24].OneofWrappers = []any{
 		(*SessionReply_Get)(nil),
 		(*SessionReply_Put)(nil),
 		(*SessionReply_Error)(nil),
@@ -2939,8 +3149,8 @@ func file_driftkv_v1_kv_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_driftkv_v1_kv_proto_rawDesc), len(file_driftkv_v1_kv_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   25,
+			NumEnums:      4,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,11 @@ impl Destination {
         Self::of(&[0xFF], bucket, key)
     }
 
+    /// A request for a key of the Redis API. It lies in the bucket with the byte 0xFE in front.
+    pub fn of_redis(bucket: &str, key: &[u8]) -> Self {
+        Self::of(&[0xFE], bucket, key)
+    }
+
     fn of(mark: &[u8], bucket: &str, key: &[u8]) -> Self {
         let bucket = if bucket.is_empty() { BUCKET_DEFAULT } else { bucket };
         let md5 = Md5::new()

@@ -4,12 +4,18 @@
 //! Invariant: any bytes from outside give a value or `Malformed`, never a panic and no large
 //! allocation.
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// Bytes that are not what they should be: damaged, truncated, forged, or of an unknown version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed bytes: {0}")]
 pub struct Malformed(pub &'static str);
+
+/// Appends what [`Reader::bytes`] reads.
+pub(crate) fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
+    out.put_u32(bytes.len() as u32);
+    out.put_slice(bytes);
+}
 
 /// Takes values off the front of a buffer.
 pub struct Reader(Bytes);

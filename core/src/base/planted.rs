@@ -338,6 +338,36 @@ pub enum Bug {
     InterestAtAskedOnly,
     /// A watch is answered with a read that began before it arrived (Watching).
     WatchTakesEarlierRead,
+    /// All writes of a Redis key belong to one generation (Redis keys).
+    OneGenerationForEver,
+    /// Of concurrent times to live, the longer one wins and not the newer (Redis keys).
+    LongestTtlWins,
+    /// A write that adds an item does not copy its expiry entry (Redis keys).
+    ExpiryEntryNotCopied,
+    /// That copy gets a new time (Redis keys).
+    CopiedExpiryIsNewer,
+    /// `EXPIRE` writes the fields again (Redis keys).
+    ExpireWritesFields,
+    /// A write does not cover what has expired or is hidden (Redis keys).
+    WritesLeaveTheExpired,
+    /// A write leaves no baseline for a count that has expired (Redis keys).
+    NoBaselineAtExpiry,
+    /// A write covers the expiry entry of a generation that was once stored without a time to live (Redis keys).
+    LoneExpiryCovered,
+    /// A field that has expired no longer hides the older ones of its name (Redis keys).
+    ExpiredWinnerUnhides,
+    /// The times in a Redis key come from the wall clock alone (Redis keys).
+    RedisTimeOnlyFromClock,
+    /// A transaction that changes nothing is answered without copies (Redis keys).
+    UnchangedIsNotReplicated,
+    /// A read of a Redis key is answered by fallbacks alone (Redis keys).
+    RedisReadWithoutOwner,
+    /// Any owner runs a transaction whose replies depend on what it finds (Redis keys).
+    AnyOwnerIncrements,
+    /// A new first owner begins before the old one has finished (Redis keys).
+    FirstOwnerAsksNobody,
+    /// A transaction runs although its watched key has changed (Redis keys).
+    WatchedKeyIgnored,
 }
 
 #[cfg(feature = "planted")]

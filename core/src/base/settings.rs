@@ -4,6 +4,7 @@
 use crate::base::buckets::Buckets;
 use crate::base::config::ClusterConfig;
 use crate::base::id::Incarnation;
+use crate::base::script::Interpreter;
 
 /// The settings a node starts with. Times are in milliseconds.
 #[derive(Clone, Debug)]
@@ -45,6 +46,10 @@ pub struct Settings {
     pub default_ttl_ms: u64,
     /// The buckets that have settings of their own.
     pub buckets: Buckets,
+    /// Whether the cluster has databases for Redis clients.
+    pub serves_redis: bool,
+    /// Runs their scripts.
+    pub interpreter: Option<Interpreter>,
     /// How long a key must be unchanged before it is reaped. Until then, retries of its puts are recognised.
     pub reap_after_ms: u64,
     /// The least time between two offers of keys to reap.
@@ -86,6 +91,8 @@ impl Settings {
             writers_max: 8_192,
             default_ttl_ms: 0,
             buckets: Buckets::default(),
+            serves_redis: false,
+            interpreter: None,
             reap_after_ms: 120_000,
             reap_interval_ms: 100,
             dead_writers_max: 32,

@@ -31,7 +31,7 @@ mod payload;
 pub(crate) use clock::HybridClock;
 pub use clock::Timestamp;
 pub(crate) use outline::{GARBAGE_MARKED, Outline};
-pub use payload::{Item, Kind, Part, Payload, Sum};
+pub use payload::{Expiry, Item, Kind, Part, Payload, Sum};
 
 /// A state has this version if it can. Each actor then has a *floor*, below its live events, which have no gaps.
 const PLAIN_VERSION: u8 = 1;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crate::base::id::Key;
 use crate::data::causality::{Dot, Payload, State, Timestamp};
 use crate::data::map::{self, Entry};
+use crate::data::redis;
 use crate::data::winner::{term_of, winner};
 
 /// One state of a key, at one time of the wall clock.
@@ -18,8 +19,10 @@ pub struct Held {
     pub vector: Vec<Stamp>,
     /// The writes that no later one has covered.
     pub writes: Vec<Write>,
-    /// What a read shows, if this is a map.
+    /// What a read shows, if this is a map or a Redis key.
     pub entries: Vec<Entry>,
+    /// The type of a Redis key that exists.
+    pub redis_type: Option<redis::Type>,
 }
 
 /// A dot with the term of its writer.
@@ -53,6 +56,13 @@ impl Held {
         } else {
             newest(state, wall_ms)
         };
+        let value = key.is_redis().then(|| redis::read(state, is_leader_mode, wall_ms).value).flatten();
+        let view = (key.is_redis() && !is_leader_mode).then(|| redis::View::of(state, wall_ms));
+        let of_redis = |view: &redis::View, (dot, payload): (Dot, &Payload)| {
+            let payload = redis::describe(view, payload);
+            let (is_expired, is_hidden) = (payload.is_expired(wall_ms), payload.lives(wall_ms) && !view.shows(dot));
+            Write { stamp: stamp(dot), payload, is_expired, is_hidden }
+        };
         let write = |(dot, payload): (Dot, &Payload)| Write {
             stamp: stamp(dot),
             payload: payload.clone(),
@@ -62,9 +72,13 @@ impl Held {
         Held {
             hash: state.hash(),
             vector: state.context().0.into_iter().map(|(actor, counter)| stamp(Dot { actor, counter })).collect(),
-            writes: state.dots().map(write).collect(),
+            writes: state
+                .dots()
+                .map(|dot| view.as_ref().map_or_else(|| write(dot), |view| of_redis(view, dot)))
+                .collect(),
+            redis_type: value.as_ref().map(|value| value.kind),
             entries: match (key.is_map(), is_leader_mode) {
-                (false, _) => Vec::new(),
+                (false, _) => value.map(|value| value.entries()).unwrap_or_default(),
                 (true, false) => map::entries(state, wall_ms),
                 (true, true) => map::led_entries(state, wall_ms),
             },

@@ -106,10 +106,10 @@ fn entries_where(state: &State, wall_ms: u64, is_wanted: impl Fn(&Bytes, bool) -
 }
 
 /// The furthest baseline of each per-actor count, by that count's first dot.
-struct Baselines(BTreeMap<Dot, Sum>);
+pub(super) struct Baselines(BTreeMap<Dot, Sum>);
 
 impl Baselines {
-    fn of(state: &State) -> Baselines {
+    pub(super) fn of(state: &State) -> Baselines {
         let mut furthest = BTreeMap::new();
         for (_, _, item) in items(state) {
             if let Part::Baseline(sum) = item.part {
@@ -120,14 +120,14 @@ impl Baselines {
     }
 
     /// What an item adds to its counter. `None`: it is no share, or a baseline has reached it.
-    fn share(&self, item: &Item) -> Option<i64> {
+    pub(super) fn share(&self, item: &Item) -> Option<i64> {
         match item.part {
             Part::Provisional { amount, .. } => Some(amount),
             Part::ActorCount(actor_count) => match self.0.get(&actor_count.start) {
                 Some(seen) => (seen.upto < actor_count.upto).then(|| actor_count.total.wrapping_sub(seen.total)),
                 None => Some(actor_count.total),
             },
-            Part::Field { .. } | Part::Baseline(_) | Part::Receipt | Part::Whole => None,
+            Part::Field { .. } | Part::Baseline(_) | Part::Receipt | Part::Whole | Part::Expiry(_) => None,
         }
     }
 
@@ -138,7 +138,7 @@ impl Baselines {
     }
 }
 
-fn items(state: &State) -> impl Iterator<Item = (Dot, &Payload, &Item)> {
+pub(super) fn items(state: &State) -> impl Iterator<Item = (Dot, &Payload, &Item)> {
     state.dots().filter_map(|(dot, payload)| Some((dot, payload, payload.item()?)))
 }
 
@@ -146,18 +146,22 @@ fn part_of(payload: &Payload) -> Option<Part> {
     payload.item().map(|item| item.part)
 }
 
+fn is_expiry(payload: &Payload) -> bool {
+    matches!(part_of(payload), Some(Part::Expiry(_)))
+}
+
 fn actor_count_of(payload: &Payload) -> Option<Sum> {
     if let Some(Part::ActorCount(sum)) = part_of(payload) { Some(sum) } else { None }
 }
 
 /// The expiry of what lives until this time.
-fn expiry(until_ms: u64) -> Option<u64> {
+pub(super) fn expiry(until_ms: u64) -> Option<u64> {
     (until_ms < u64::MAX).then_some(until_ms)
 }
 
-/// The payload of an item. Baselines and receipts have no value, so a full disk takes them like tombstones.
-fn payload(request: RequestId, item: Item, value: Bytes, expires_ms: Option<u64>) -> Payload {
-    let value = (!matches!(item.part, Part::Baseline(_) | Part::Receipt)).then_some(value);
+/// The payload of an item. Only fields, shares and whole maps have a value. A full disk takes the others like tombstones.
+pub(super) fn payload(request: RequestId, item: Item, value: Bytes, expires_ms: Option<u64>) -> Payload {
+    let value = (!matches!(item.part, Part::Baseline(_) | Part::Receipt | Part::Expiry(_))).then_some(value);
     Payload { request, expires_ms: expires_ms.filter(|_| value.is_some()), value, kind: Kind::Item(Arc::new(item)) }
 }
 

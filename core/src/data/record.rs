@@ -13,6 +13,7 @@ use crate::base::codec::{Malformed, Reader};
 use crate::base::id::Key;
 use crate::base::store::{Description, Head, Store, StoreError};
 use crate::data::causality::{Epoch, Outline, State};
+use crate::data::causality::{Item, Part};
 use crate::data::index::HEAD_BYTES;
 use crate::data::tree::item_hash;
 
@@ -146,8 +147,9 @@ impl Record {
     /// The state without its values, if that is small. A map that never expires does without, because the index says
     /// that it lives.
     fn metadata(&self) -> Option<Bytes> {
+        let expires = |item: &Item| matches!(item.part, Part::Expiry(entry) if entry.until_ms < u64::MAX);
         let is_useful =
-            || self.state.dots().any(|(_, payload)| payload.item().is_none() || payload.expires_ms.is_some());
+            || self.state.dots().any(|(_, payload)| payload.item().is_none_or(expires) || payload.expires_ms.is_some());
         let is_worthwhile = self.state.dots().nth(METADATA_DOTS_MAX).is_none() && is_useful();
         let metadata = is_worthwhile.then(|| self.state.clone().without_values().encode())?;
         (METADATA_AT + metadata.len() <= PREFIX_BYTES_MAX).then_some(metadata)
@@ -185,7 +187,8 @@ pub fn describe(place: &[u8], record: &[u8]) -> Description {
     Description {
         item_hash: item_hash(place, Record::hash_of(record)),
         has_value: outline.as_ref().is_some_and(Outline::has_value),
-        may_need_reaping: outline.is_none_or(|outline| outline.may_need_reaping(Key::is_map_at(place))),
+        may_need_reaping: outline
+            .is_none_or(|outline| outline.may_need_reaping(Key::is_map_at(place) || Key::is_redis_at(place))),
     }
 }
 

@@ -8,6 +8,7 @@ use crate::base::time::Time;
 use crate::cluster::rebalancing;
 use crate::data::index::position_of;
 use crate::repair::healing::partition_at;
+use crate::serve::coordinator::ordered_partitions;
 use crate::shared::effect::Event;
 use crate::shared::message::{Envelope, Message, Move, Witness};
 use crate::shared::outbox::Release;
@@ -96,6 +97,16 @@ impl Node {
                 self.on_part(store, from, message)?
             }
             Message::Notify(key) => self.watches.on_notification(self.shared.now(), &key),
+            Message::Handover(note) => {
+                let (running, is_forwarding) =
+                    (ordered_partitions(&self.puts, &self.fetches), self.forwards.waits_for(from));
+                self.handover.on_message(
+                    &mut self.shared,
+                    (from, envelope.layout_version, note),
+                    running,
+                    is_forwarding,
+                );
+            }
             Message::Reap(message) => self.on_reap(store, from, message)?,
             // These say something about one term only.
             Message::LeadTell(tell) if is_same_row => self.lead.on_report(&self.shared, from, tell),
@@ -160,6 +171,7 @@ impl Node {
         self.shared.peers.hear(peer, process, synced);
         self.fence.ask(&mut self.shared, peer);
         self.watches.read_again(self.shared.now(), |_| true);
+        self.handover.on_link_up(peer);
         if self.shared.not_ready().is_none()
             && let Some(ring) = &self.shared.ring
         {

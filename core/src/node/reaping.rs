@@ -51,7 +51,7 @@ impl Node {
             reaping,
             // These hold no state of a key.
             shared, minting, covered, admission, quotas,
-            watches: _, fence: _, changes: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
+            watches: _, handover: _, fence: _, changes: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
         } = self;
         let busy = || {
             let mut busy = Busy::default();

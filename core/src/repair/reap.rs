@@ -41,6 +41,7 @@ use crate::data::causality::{Actor, State};
 use crate::data::map::{self, ProvisionalClock};
 use crate::data::part::start_of;
 use crate::data::record::{Encoded, Record};
+use crate::data::redis;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::replica::{Observer, Replica, Written, load, stored};
 use crate::shared::Shared;
@@ -161,7 +162,7 @@ impl Reaping {
     fn wrote(&mut self, shared: &Shared, (key, place): (&Key, &[u8]), state: &State, hash: u64) {
         self.backlog.note(place, state, hash);
         // What map compaction writes does not make a map busy.
-        let is_update = key.is_map() && shared.leader().is_none() && !self.pauses.has(key);
+        let is_update = is_leaderless_map(shared, key) && !self.pauses.has(key);
         if is_update && !self.busy.touch(key, self.backlog.age) && self.backlog.is_first_to_offer(place) {
             self.busy.track(key, state, self.backlog.age, shared.settings.reap_after_ms);
         }
@@ -315,7 +316,8 @@ impl Reaping {
     /// What remains of a granted state, in which all is dead that expires by `expires_ms`.
     fn reaped(&self, shared: &Shared, key: &Key, state: &State, expires_ms: u64) -> State {
         if is_leaderless_map(shared, key) {
-            return map::reaped(state, expires_ms, shared.me());
+            let reaped = if key.is_redis() { redis::reap::reaped } else { map::reaped };
+            return reaped(state, expires_ms, shared.me());
         }
         let mut next = state.clone();
         self.backlog.dead_writers(state, expires_ms).into_iter().for_each(|writer| next.forget(writer));
@@ -345,9 +347,9 @@ fn reap_coordinator(shared: &Shared) -> Option<Incarnation> {
     Some(shared.layout.as_ref()?.members.first()?.incarnation)
 }
 
-/// Whether `key` is a map with per-actor counts of many writers. A leader writes a map as one value.
+/// Whether `key` is a map or a Redis key with the items of many writers. A leader writes each as one value.
 fn is_leaderless_map(shared: &Shared, key: &Key) -> bool {
-    key.is_map() && shared.leader().is_none()
+    key.has_items() && shared.leader().is_none()
 }
 
 fn offer_of(key: Key, hash: u64, state: &State, expires_ms: u64) -> Candidate {

@@ -185,7 +185,7 @@ impl DiskAdmission {
         let mut merged = known.clone();
         merged.merge(incoming);
         let bytes =
-            |state: &State| if key.is_map() { whole::content_bytes(state) } else { state.value_bytes(|_| true) };
+            |state: &State| if key.has_items() { whole::content_bytes(state) } else { state.value_bytes(|_| true) };
         let is_no_larger = bytes(&merged) <= bytes(known);
         !known.is_empty() && is_no_larger && self.check_merge(key, incoming, known).is_ok()
     }
@@ -233,7 +233,7 @@ impl DiskAdmission {
 /// Whether `put` replaces the write `dot`. The arguments are those of [`DiskAdmission::check_write`].
 pub(super) fn replaces(shared: &Shared, (put, context): (&Put, &Context), seen: &State, dot: Dot) -> bool {
     match put.intent {
-        Intent::Update | Intent::AddSibling | Intent::Import => false,
+        Intent::Update | Intent::Transaction | Intent::AddSibling | Intent::Import => false,
         _ if shared.leader().is_some() || put.is_timed => true,
         Intent::WithContext => context.covers(dot),
         Intent::CreateOnly | Intent::OverwriteAll => seen.knows(dot),

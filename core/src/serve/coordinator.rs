@@ -9,6 +9,8 @@
 //!
 //! Invariant: every operation has a deadline, and its client has an answer by then.
 
+use std::collections::BTreeMap;
+
 use crate::base::id::{Incarnation, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -43,7 +45,17 @@ pub(crate) enum Role {
 pub(crate) enum Route {
     Here(Role),
     Forward(Incarnation),
+    /// Here, but the last first owner of its Redis key may not have finished.
+    Later,
     Nowhere,
+}
+
+/// The partitions of the ordered transactions that are under way.
+pub(crate) fn ordered_partitions<'a>(
+    puts: &'a BTreeMap<u64, PutOp>,
+    fetches: &'a BTreeMap<u64, FetchOp>,
+) -> impl Iterator<Item = PartitionId> + 'a {
+    puts.values().filter_map(PutOp::ordered_partition).chain(fetches.values().filter_map(FetchOp::ordered_partition))
 }
 
 impl Node {

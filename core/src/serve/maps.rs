@@ -1,14 +1,32 @@
 //! What coordinators and leaders share when they serve maps: the checks of an update, its author, and its refusals.
 //! Not here: what an update does to a state (`data/map`).
 
+use bytes::Bytes;
+
+use super::coordinator::Role;
+use super::replica::{Local, Replica};
 use crate::base::config::Limits;
+use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
+use crate::base::store::StoreError;
 use crate::data::applied::value_hash;
 use crate::data::causality::{Actor, Payload, State};
+use crate::data::map;
 use crate::data::map::{Author, CHANGES_MAX, COUNT_MAX, ProvisionalClock, Refusal, Update, whole};
+use crate::data::record::Record;
+use crate::data::redis::Outcome;
 use crate::placement::chain::{LEVEL, MAP_LEVEL};
 use crate::shared::Shared;
+use crate::shared::effect::Event;
 use crate::shared::effect::{Failure, Intent, Put};
+
+/// What a coordinator has made of an update or a transaction.
+pub(super) struct Written {
+    /// The state to replicate, with its encoding; `None` if the key has none.
+    pub(super) copy: Option<(State, Bytes)>,
+    /// What the client of a transaction hears afterwards.
+    pub(super) outcome: Option<Outcome>,
+}
 
 /// Refuses an update that cannot be written, and any other put to a map. Its context could cover increments.
 pub(super) fn check(shared: &Shared, put: &Put) -> Result<(), Failure> {
@@ -54,6 +72,57 @@ pub(super) fn author(
         provisional_clock,
         clock: shared.hybrid_clock(began_ms),
     }
+}
+
+/// Merges what the read of an update has `seen` into what this node holds. A fallback stores nothing yet.
+pub(super) fn merge_read(
+    replica: &mut Replica,
+    key: &Key,
+    role: Role,
+    mut local: Local,
+    seen: &State,
+) -> Result<Local, StoreError> {
+    if role == Role::Primary {
+        return replica.merge_data(key, local, seen);
+    }
+    let before = local.record.state.payloads();
+    local.record.state.merge(seen);
+    let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
+    replica.covered.remember(replica.store, key, before, &local.record.state);
+    replica.settle(key, &mut local.record.state)?;
+    Ok(local)
+}
+
+/// Writes the update in `put` on the result of that. The clocks are those of [`author`].
+pub(super) fn write(
+    replica: &mut Replica,
+    put: &Put,
+    role: Role,
+    local: Local,
+    (provisional_clock, began_ms): (ProvisionalClock, u64),
+) -> Result<Written, Failure> {
+    let (key, is_fallback) = (&put.key, role == Role::Fallback);
+    let actor = replica.minting.actor_for(key, &local.record, is_fallback);
+    let author = author(replica.shared, put, actor, provisional_clock, began_ms);
+    let limits = &replica.shared.settings.cluster.limits;
+    let applied =
+        map::apply(&local.record.state, &update_of(put)?, author, limits).map_err(|it| failure(it, limits))?;
+    let events = [
+        (!is_fallback && local.record.own_epoch != Some(actor.epoch), Event::FreshEpoch),
+        (applied.has_added_provisionals, Event::ProvisionalAdded),
+        (applied.has_lacked_space, Event::ProvisionalsFull),
+    ];
+    events.into_iter().filter(|(is, _)| *is).for_each(|(_, event)| replica.shared.outbox.observe(event));
+    replica.minting.recent.insert(put.request);
+    let record = Record { own_epoch: Some(actor.epoch), state: applied.state };
+    replica.covered.remember(replica.store, key, local.record.state.dots(), &record.state);
+    let encoded = if is_fallback {
+        replica.minting.fallback.set(key, actor.epoch, record.state.top(actor));
+        record.state.encode()
+    } else {
+        replica.save(key, local.hash, &record).state
+    };
+    Ok(Written { copy: Some((record.state, encoded)), outcome: None })
 }
 
 /// What a leader writes over the winner of `state` for the update in `put`.

@@ -93,12 +93,12 @@ impl Node {
         }
         if owner == me && !self.admission.index.takes_new(&incoming) && !local.is_present {
             // Under a leader, such a tombstone may beat a value of an earlier term.
-            let is_void = admission::is_void(&incoming) && !replicate.key.is_map() && self.shared.leader().is_none();
+            let is_void = admission::is_void(&incoming) && !replicate.key.has_items() && self.shared.leader().is_none();
             return Ok(if is_void { Ok(()) } else { Err(Refusal::IndexFull) });
         }
         if is_recent {
             // The older items of a large map would crowd out all other requests.
-            let is_newest = |dot: Dot| !replicate.key.is_map() || incoming.top(dot.actor) == dot.counter;
+            let is_newest = |dot: Dot| !replicate.key.has_items() || incoming.top(dot.actor) == dot.counter;
             for (_, payload) in incoming.dots().filter(|(dot, _)| is_newest(*dot)) {
                 self.minting.recent.insert(payload.request);
             }

@@ -2,10 +2,11 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::base::codec::{Malformed, Reader};
+use crate::base::codec::{Malformed, Reader, put_bytes};
 use crate::base::id::{Incarnation, Key, RequestId};
 use crate::data::causality::{Kind, Payload};
 use crate::data::map::{Content, Entry};
+use crate::data::redis::Outcome;
 use crate::shared::effect::{Achieved, Answerer, Failure, Get, Intent, Put, ReadMode, Reply};
 
 const VERSION: u8 = 1;
@@ -13,11 +14,6 @@ const VERSION: u8 = 1;
 const GET_VERSION: u8 = 2;
 /// The bit beside the intent which says that the last write wins. Older releases refuse it.
 const IS_TIMED: u8 = 0x80;
-
-fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
-    out.put_u32(bytes.len() as u32);
-    out.put_slice(bytes);
-}
 
 pub(crate) fn encode_get(key: &Key) -> Bytes {
     let mut out = BytesMut::new();
@@ -79,6 +75,7 @@ pub fn decode_forwarded_put(bytes: Bytes) -> Result<Put, Malformed> {
             3 => Intent::OverwriteAll,
             4 => Intent::Update,
             5 => Intent::Import,
+            6 => Intent::Transaction,
             _ => return Err(Malformed("unknown intent")),
         },
         request: RequestId(r.u128()?),
@@ -135,6 +132,11 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_outcome_unknown: bool) -> By
             counts(18, [entries.len() as u64, achieved.primaries.into(), achieved.fallbacks.into()], *was_applied, "");
             out.put_u8(u8::from(achieved.is_strict));
             entries.iter().for_each(|entry| put_entry(&mut out, entry));
+            put_answerer(&mut out, by.as_deref());
+        }
+        Ok(Reply::Redis { outcome, achieved, by }) => {
+            counts(19, [0, achieved.primaries.into(), achieved.fallbacks.into()], achieved.is_strict, "");
+            outcome.write(&mut out);
             put_answerer(&mut out, by.as_deref());
         }
         Err(Failure::TooManyNames { names, names_max }) => {
@@ -281,6 +283,10 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
             let achieved = achieved(c, r.flag()?);
             let entries = (0..a).map(|_| read_entry(&mut r)).collect::<Result<_, _>>()?;
             return Ok(Ok(Reply::Map { entries, achieved, was_applied: flag, by: read_answerer(&mut r)? }));
+        }
+        19 => {
+            let (outcome, by) = (Outcome::read(&mut r)?, read_answerer(&mut r)?);
+            return Ok(Ok(Reply::Redis { outcome, achieved: achieved(c, flag), by }));
         }
         _ => return Err(Malformed("unknown outcome")),
     };

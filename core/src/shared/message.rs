@@ -15,6 +15,7 @@
 //! get           C -> P, F    Fetch             P, F -> C    FetchReply | FetchRefused
 //!               C -> P       Replicate(Repair)
 //! watch         C -> P       Fetch             P -> C       FetchReply, and Notify after its next save
+//! handover      P -> all     Handover::Ask     all -> P     Handover::Done
 //! listing       C -> P       ListAsk           P -> C       ListGive
 //! handoff       F -> P       Replicate(Handoff)
 //!               P -> F       ReplicateAck, then F deletes its hint
@@ -295,6 +296,7 @@ pub enum Message {
     },
     /// The sender has saved a key that the receiver watches.
     Notify(Key),
+    Handover(Handover),
     TreeRoot {
         partition: PartitionId,
         round: u64,
@@ -334,6 +336,16 @@ pub enum Class {
     Foreground,
     /// Hints, repair, anti-entropy.
     Background,
+}
+
+/// How the ordered transactions of Redis keys pass from one owner to the next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Handover {
+    /// The sender is about to begin as a first owner, or it stops and takes no more transactions.
+    Ask { op: u64, is_stopping: bool },
+    /// The sender has finished what it must.
+    Done { op: u64 },
 }
 
 impl Message {

@@ -25,7 +25,7 @@ pub(crate) enum Owner {
     Comparison,
     /// An attempt to heal a damaged record.
     Healing,
-    /// A round of reaping.
+    /// A round of reaping, or of a handover.
     Round,
     /// This node's own vote on a layout, or a layout on its way to the disk.
     Change,

@@ -31,6 +31,8 @@ use crate::shared::outbox::{Outbox, Release};
 
 const SEEN: &[u8] = b"seen/";
 const SEEN_VERSION: u8 = 1;
+/// For so long after an answer, a peer counts as answering whatever others say.
+const RUMOUR_DELAY_MS: u64 = 1_000;
 const SAVE_INTERVAL_MS: u64 = 1_000;
 /// How many commits of a peer may be remembered only in memory while nothing else is written here.
 const SAVE_COMMITS: u64 = 64;
@@ -83,6 +85,13 @@ impl Peers {
 
     pub(crate) fn is_reachable(&self, peer: Incarnation) -> bool {
         self.peers.get(&peer).is_some_and(Peer::is_reachable)
+    }
+
+    /// The same, but a rumour does not count against a peer that has just answered. It may be about the process that
+    /// this one has replaced.
+    pub(crate) fn is_answering(&self, peer: Incarnation, now: Time) -> bool {
+        let is_rumoured = |peer: &Peer| peer.is_down && peer.answered_at.until(now) > RUMOUR_DELAY_MS;
+        self.peers.get(&peer).is_some_and(|peer| peer.is_linked && !peer.is_suspect && !is_rumoured(peer))
     }
 
     /// Whether `peer` is suspected by this node alone. It may only be slow, and still answer.

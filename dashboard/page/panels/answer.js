@@ -4,10 +4,10 @@ import { h } from "../base/dom.js";
 import { age, count, latency, number } from "../base/format.js";
 import { icon } from "../base/icons.js";
 import { data, nodeName } from "../base/pieces.js";
-import { entries } from "./held.js";
+import { entries, expiry } from "./held.js";
 
 /**
- * @import { Answer, Op, Sibling } from "../api.js"
+ * @import { Answer, Op, RedisValue, Sibling } from "../api.js"
  * @import { Child } from "../base/dom.js"
  */
 
@@ -32,14 +32,27 @@ export function answerView(op, answer, offer) {
     siblings.length > 0 && h("ul.siblings", { "aria-label": siblings.length > 1 ? "Siblings" : "Value read" }, values),
     siblings.length > 1 && offer && h("p.note", {}, "Keep one of them, or put a merged value."),
     map && (op === "mapGet" || map.entries.length > 0) && entries(map.entries),
+    answer.redis?.redis && redisView(answer.redis.redis),
     participants(answer),
     remarks(op, answer).map((remark) => remark && h("p.note", {}, remark)),
   ];
 }
 
+/** @param {RedisValue} key */
+function redisView(key) {
+  return h(
+    "div",
+    {},
+    key.entries
+      ? entries(key.entries, key.type)
+      : h("ul.siblings", { "aria-label": "Value read" }, h("li", {}, valueView(key))),
+    h("p.note", {}, `It ${expiry(key.expiresAtMs)}.`),
+  );
+}
+
 /**
  * A long value scrolls in its box, which the keyboard must therefore reach.
- * @param {Sibling} sibling
+ * @param {Sibling | RedisValue} sibling
  */
 function valueView({ value, valueBase64 }) {
   const { length } = value ?? valueBase64 ?? "";
@@ -54,7 +67,8 @@ function valueView({ value, valueBase64 }) {
  * @param {Op} op
  * @param {Answer} answer
  */
-function headline(op, { read, map }) {
+function headline(op, { read, map, redis }) {
+  if (redis) return redis.redis ? `A ${redis.redis.type}` : "No key";
   if (read) return ["No value", "One value"][read.siblings.length] ?? count(read.siblings.length, "sibling");
   const [first, second] = map?.entries ?? [];
   if (op === "mapGet" && first?.name === "" && first.count != null && !second) return "One counter";
@@ -75,8 +89,8 @@ function participants({ nodes }) {
  * @param {Op} op
  * @param {Answer} answer
  */
-function remarks(op, { nodes, read, written, map }) {
-  const result = read ?? written ?? map;
+function remarks(op, { nodes, read, written, map, redis }) {
+  const result = read ?? written ?? map ?? redis;
   if (!result) return [];
   const { achieved, by } = result;
   const left = written?.siblingCount ?? 0;

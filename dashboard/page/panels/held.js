@@ -5,19 +5,24 @@ import { h } from "../base/dom.js";
 import { number, size } from "../base/format.js";
 import { SHOWN_MAX, data } from "../base/pieces.js";
 
-/** @import { Entry, Held, Write } from "../api.js" */
+/**
+ * @import { Entry, Held, Inspection, RedisTypeName, Write } from "../api.js"
+ * @import { Child } from "../base/dom.js"
+ */
 
 /**
  * @param {Held} state
- * @param {boolean} isMap
+ * @param {Inspection} inspection
  * @param {string[]} [lacks] The dots that other nodes have shown, and this one has not seen.
  */
-export function held(state, isMap, lacks = []) {
+export function held(state, { isMap, isRedis }, lacks = []) {
   // A new hash makes a new element, which lights up once. So a change catches the eye.
   return h(
     "div.held",
     { key: state.hash },
     isMap && entries(state.entries),
+    isRedis && h("p.note", {}, state.redisType ? `It reads as a ${state.redisType}.` : "It reads as missing."),
+    state.redisType && entries(state.entries, state.redisType),
     h("ul.writes", { "aria-label": "Writes" }, state.writes.map(write)),
     h("div.clock", {}, dots("vector", "Version vector", state.vector), lacking(lacks)),
     state.isCut && h("p.note", {}, "The node holds more than is shown."),
@@ -55,20 +60,32 @@ export function splitDot(text) {
 }
 
 /**
- * Shows the fields and counters of a map.
+ * Shows the fields and counters of a map, or the entries of a Redis key.
  * @param {Entry[]} all
+ * @param {RedisTypeName} [redisType]
  */
-export function entries(all) {
+export function entries(all, redisType) {
   if (all.length === 0) return h("p.note", {}, "The map is empty.");
-  const rows = all.map(({ name, nameBase64, value, valueBase64, count }) =>
-    h(
-      "tr",
-      {},
-      h("th", { scope: "row" }, count != null && !name && !nameBase64 ? "count" : data(name, nameBase64)),
-      h("td", {}, count != null ? h("b", {}, number(count)) : data(value, valueBase64)),
-    ),
-  );
+  const row = (/** @type {Child} */ label, /** @type {Child} */ content) =>
+    h("tr", {}, h("th", { scope: "row" }, label), h("td", {}, content));
+  const rows = all.map(({ name, nameBase64, value, valueBase64, count }) => {
+    if (redisType === "set") return row("member", data(name, nameBase64));
+    if (redisType === "string") return row("value", data(value, valueBase64));
+    if (count == null) return row(data(name, nameBase64), data(value, valueBase64));
+    return row(name || nameBase64 ? data(name, nameBase64) : "count", h("b", {}, number(count)));
+  });
   return h("table.entries", { "aria-label": "Entries" }, h("tbody", {}, rows));
+}
+
+/**
+ * Says when a Redis key ends, such as `expires 1/2/2030, 10:00:00`.
+ * @param {number | null} [atMs]
+ */
+export function expiry(atMs) {
+  if (atMs == null) return "never expires";
+  const date = new Date(atMs);
+  // Redis takes later times than a Date can hold.
+  return Number.isNaN(date.getTime()) ? "expires in the far future" : `expires ${date.toLocaleString()}`;
 }
 
 /** @param {Write} one */
@@ -76,7 +93,7 @@ function write(one) {
   const hasValue = one.kind === "value" || one.kind === "field";
   const remarks = [
     one.valueBytes != null && one.valueBytes > SHOWN_MAX && size(one.valueBytes),
-    one.isExpired && "expired",
+    one.isExpired ? "expired" : one.kind === "expiry" && expiry(one.expiresAtMs),
     one.isHidden && "a later write wins",
   ];
   return h(

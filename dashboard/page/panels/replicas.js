@@ -48,7 +48,7 @@ export function drawReplicas({ cluster }) {
         "div",
         {},
         h("h2", {}, data(subject.key)),
-        h("p.note", {}, [subject.isMap && "map", ...where].filter(Boolean).join(" · ")),
+        h("p.note", {}, [subject.isMap && "map", subject.isRedis && "Redis key", ...where].filter(Boolean).join(" · ")),
       ),
       verdict && h(`span.tag.${verdict[0]}`, {}, icon(verdict[1]), verdict[2]),
     ),
@@ -70,10 +70,10 @@ export function drawReplicas({ cluster }) {
  * @param {Replica} replica
  * @param {Inspection} inspection
  */
-function card(replica, { isMap }) {
+function card(replica, inspection) {
   const { node, role, outcome, record, hints, differs, lacks } = replica;
   const isIdle = outcome === "answered" && role !== "primary" && !record && hints.length === 0;
-  const siblings = isMap ? 0 : (record?.writes.filter(isLive).length ?? 0);
+  const siblings = inspection.isMap ? 0 : (record?.writes.filter(isLive).length ?? 0);
   return h(
     "article.card.replica",
     {
@@ -95,7 +95,7 @@ function card(replica, { isMap }) {
       outcome !== "answered" && h("span.tag.critical", {}, icon("cross"), FAILURES[outcome]),
     ),
     outcome !== "answered" && outcome !== "silent" && replica.problem && h("p.note", {}, sentence(replica.problem)),
-    record && held(record, isMap, lacks),
+    record && held(record, inspection, lacks),
     !record && outcome === "answered" && role === "primary" && h("p.note", {}, "It has no record of this key."),
     !record && lacking(lacks),
     grouped(hints).map(({ targets, state }) =>
@@ -103,7 +103,7 @@ function card(replica, { isMap }) {
         "div.hint",
         { role: "group", "aria-label": `Hint for ${list(targets)}` },
         h("p", {}, icon("hint"), `Hint for ${list(targets)}`),
-        held(state, isMap),
+        held(state, inspection),
       ),
     ),
   );

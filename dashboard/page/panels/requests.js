@@ -49,7 +49,7 @@ export function startRequests() {
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     const ops = holds.value === "value" ? VALUE_OPS : MAP_OPS;
-    void send(typed(ops[event.submitter?.getAttribute("value") ?? "get"]));
+    void send(typed(holds.value === "redis" ? "redisGet" : ops[event.submitter?.getAttribute("value") ?? "get"]));
   });
   // Enter gets the key, except in the fields that only a write needs.
   for (const [id, op] of [
@@ -116,7 +116,8 @@ function followKey() {
 /** @returns {Subject | null} */
 function typedSubject() {
   const [key, bucket] = [input("key").value, input("bucket").value];
-  return key === "" ? null : { ...(bucket && { bucket }), key, isMap: holds.value !== "value" };
+  const [isMap, isRedis] = [holds.value === "map" || holds.value === "counter", holds.value === "redis"];
+  return key === "" ? null : { ...(bucket && { bucket }), key, isMap, isRedis };
 }
 
 /**
@@ -128,7 +129,7 @@ function typed(op) {
   followKey();
   const { bucket, key } = typedSubject() ?? {};
   const isLed = state.snapshot != null && hasLeader(state.snapshot);
-  const isRead = op === "get" || op === "mapGet";
+  const isRead = op === "get" || op === "mapGet" || op === "redisGet";
   const intent = op === "put" ? INTENTS.find((one) => one === select("intent").value) : null;
   const hasName = holds.value === "map" && !isRead && op !== "mapDelete";
   return {
@@ -191,6 +192,7 @@ function outcomeView() {
  * @param {boolean} isLastWriteWins
  */
 function contextNote(isLed, isLastWriteWins) {
+  if (holds.value === "redis") return "Give the bucket of its database. Redis clients write it.";
   if (holds.value !== "value") return "Changes merge, so they need no context.";
   if (isLastWriteWins) return "In this bucket the last write wins.";
   const meaning = MEANINGS[select("intent").value];

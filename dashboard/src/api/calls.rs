@@ -2,7 +2,7 @@
 
 use driftkv_admin::buckets::{BucketSize, Size};
 use driftkv_admin::inspect::Inspection;
-use driftkv_json::{MapRead, Read, Written};
+use driftkv_json::{MapRead, Read, RedisRead, Written};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -21,6 +21,8 @@ pub struct Subject {
     pub key_base64: Option<String>,
     #[serde(default)]
     pub is_map: bool,
+    #[serde(default)]
+    pub is_redis: bool,
 }
 
 /// Where a key lives. It is computed from the layout, so it needs no `allowFaults`.
@@ -81,7 +83,7 @@ pub struct Request {
     pub context: Option<String>,
     /// For `put`.
     pub intent: Option<Intent>,
-    /// For `get` and `mapGet`.
+    /// For `get`, `mapGet` and `redisGet`.
     pub mode: Option<ReadMode>,
     pub r: Option<u32>,
     pub w: Option<u32>,
@@ -99,6 +101,7 @@ pub enum Op {
     MapAdd,
     MapRemove,
     MapDelete,
+    RedisGet,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -120,7 +123,7 @@ pub enum ReadMode {
     Linearizable,
 }
 
-/// It has one of `read`, `written` and `map`. They are what the command prints with `-o json`.
+/// It has one of `read`, `written`, `map` and `redis`. They are what the command prints with `-o json`.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -132,6 +135,7 @@ pub struct Answer {
     pub read: Option<Read>,
     pub written: Option<Written>,
     pub map: Option<MapRead>,
+    pub redis: Option<RedisRead>,
 }
 
 #[derive(Clone, Debug, Serialize)]

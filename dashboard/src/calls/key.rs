@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_admin::inspect::{self, Inspection, Reply};
-use driftkv_admin::{AdminClient, AdminEndpoint, Error, ask_through, ring};
+use driftkv_admin::{AdminClient, AdminEndpoint, Error, RecordKind, ask_through, ring};
 use driftkv_json::encoding;
 use driftkv_proto::BUCKET_DEFAULT;
 use driftkv_proto::v1::{InspectRequest, Member};
@@ -25,19 +25,19 @@ const GRACE: Duration = Duration::from_millis(700);
 pub struct Key {
     pub bucket: String,
     pub key: Bytes,
-    pub is_map: bool,
+    pub kind: RecordKind,
 }
 
 impl Key {
-    pub fn new(Subject { bucket, key, key_base64, is_map }: Subject) -> Result<Key, Problem> {
+    pub fn new(Subject { bucket, key, key_base64, is_map, is_redis }: Subject) -> Result<Key, Problem> {
         let key = bytes("key", key, key_base64)?.filter(|key| !key.is_empty());
         let key = key.ok_or_else(|| Problem::invalid("A key needs at least one byte."))?;
-        Ok(Key { bucket: if bucket.is_empty() { BUCKET_DEFAULT.to_owned() } else { bucket }, key, is_map })
+        let kind = RecordKind::of(is_map, is_redis);
+        Ok(Key { bucket: if bucket.is_empty() { BUCKET_DEFAULT.to_owned() } else { bucket }, key, kind })
     }
 
     pub fn place(&self, picture: &ClusterView) -> Option<ring::Place> {
-        let position = if self.is_map { ring::map_position } else { ring::position };
-        Some(ring::place_at(picture.layout.as_ref()?, position(&self.bucket, &self.key)))
+        Some(ring::place_at(picture.layout.as_ref()?, self.kind.position(&self.bucket, &self.key)))
     }
 
     /// The key as an operand, and the flags that go with it.
@@ -73,12 +73,13 @@ pub fn place(picture: &ClusterView, subject: Subject) -> Result<Placement, Probl
 pub async fn inspect(watcher: &Watcher, picture: ClusterView, subject: Subject) -> Result<Inspected, Problem> {
     let (key, layout) = (Key::new(subject)?, picture.layout.as_ref().ok_or_else(Problem::no_layout)?);
     let (operand, flags) = key.words();
-    let words = format!("inspect {operand}{flags}{}", if key.is_map { " --map" } else { "" });
+    let words = format!("inspect {operand}{flags}{}", key.kind.flag());
     let command = watcher.cluster.command(Line::Cluster(&words));
     if picture.allows_faults() == Some(false) {
         super::check_faults_are_allowed(&picture).map_err(|problem| problem.of_command(&command))?;
     }
-    let request = InspectRequest { bucket: key.bucket, key: key.key, is_map: key.is_map };
+    let (is_map, is_redis) = (key.kind == RecordKind::Map, key.kind == RecordKind::Redis);
+    let request = InspectRequest { bucket: key.bucket, key: key.key, is_map, is_redis };
     let concerned = inspect::concerned(layout, &request);
     let may_hold = |node: &WatchedNode| node.answer().is_none_or(|status| status.hints.iter().any(|it| it.hints > 0));
     let is_asked = |member: &&Member| concerned.contains(member) || picture.node(&member.name).is_some_and(may_hold);

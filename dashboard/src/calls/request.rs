@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use driftkv_client::{Client, GetOptions, KvError, MapUpdate, PutOptions};
-use driftkv_json::{MapRead, Read, Written, encoding};
+use driftkv_json::{MapRead, Read, RedisRead, Written, encoding};
 use driftkv_proto::v1;
 use driftkv_user_io::shell::quoted;
 
@@ -64,7 +64,7 @@ pub async fn send(watcher: &Watcher, picture: ClusterView, request: Request) -> 
 impl Order {
     fn new(request: Request) -> Result<Order, Problem> {
         let Request { op, bucket, key, key_base64, r, w, .. } = request;
-        let is_map = !matches!(op, Op::Get | Op::Put | Op::Delete);
+        let (is_map, is_redis) = (!matches!(op, Op::Get | Op::Put | Op::Delete | Op::RedisGet), op == Op::RedisGet);
         let value = bytes("value", request.value, request.value_base64)?;
         if value.is_none() && matches!(op, Op::Put | Op::MapPut) {
             return Err(Problem::invalid("A put needs a value."));
@@ -87,7 +87,7 @@ impl Order {
         let (r, w, has_context) = (r.unwrap_or(0), w.unwrap_or(0), context.is_some());
         Ok(Order {
             op,
-            key: Key::new(Subject { bucket, key, key_base64, is_map })?,
+            key: Key::new(Subject { bucket, key, key_base64, is_map, is_redis })?,
             value: value.unwrap_or_default(),
             name: bytes("name", request.name, request.name_base64)?.unwrap_or_default(),
             amount: request.amount.unwrap_or(1),
@@ -107,11 +107,14 @@ impl Order {
             |it: v1::PutReply| (Answer { written: Some(Written::new(shown(), &it)), ..Answer::default() }, it.nodes);
         let of_map =
             |it: v1::MapReply| (Answer { map: Some(MapRead::new(shown(), &it)), ..Answer::default() }, it.nodes);
+        let of_redis =
+            |it: v1::MapReply| (Answer { redis: Some(RedisRead::new(shown(), &it)), ..Answer::default() }, it.nodes);
         let update = match self.op {
             Op::Get => return client.limited(REPLY_BYTES_MAX).get(bucket, key, read).await.map(of_get),
             Op::Put => return client.put(bucket, key, value, write).await.map(of_put),
             Op::Delete => return client.delete(bucket, key, write).await.map(of_put),
             Op::MapGet => return client.limited(REPLY_BYTES_MAX).get_map(bucket, key, read).await.map(of_map),
+            Op::RedisGet => return client.limited(REPLY_BYTES_MAX).get_redis(bucket, key, read).await.map(of_redis),
             Op::MapPut => MapUpdate::new().put(name, value),
             Op::MapAdd => MapUpdate::new().add(name, self.amount),
             Op::MapRemove => MapUpdate::new().remove(name),
@@ -136,6 +139,7 @@ impl Order {
             Op::MapAdd => format!("map add {key} {name} {amount}{name_flag}"),
             Op::MapRemove => format!("map remove {key} {name}{name_flag}"),
             Op::MapDelete => format!("map delete {key}"),
+            Op::RedisGet => format!("redis get {key}"),
         };
         let command = line(&(words + &key_flags + &self.flags(context_flag)));
         match is_piped && matches!(self.op, Op::Put | Op::MapPut) {
@@ -145,7 +149,7 @@ impl Order {
     }
 
     fn flags(&self, context_flag: &str) -> String {
-        let is_read = matches!(self.op, Op::Get | Op::MapGet);
+        let is_read = matches!(self.op, Op::Get | Op::MapGet | Op::RedisGet);
         let word = |name: &str, prefix| name.trim_start_matches(prefix).to_lowercase().replace('_', "-");
         let (PutOptions { r, w, intent, context, .. }, mode) = (&self.write, self.read.mode);
         let flags = [
@@ -192,6 +196,7 @@ mod tests {
                 json!({"op": "put", "keyBase64": "/w==", "valueBase64": "AAE="}),
                 r"echo AAE= | base64 -d | kv put $'\377' -",
             ),
+            (json!({"op": "redisGet", "bucket": "b", "key": "k", "w": 3}), "kv redis get k --bucket=b"),
             (json!({"op": "mapAdd", "key": "k", "amount": -2}), "kv counter add k -2"),
             (
                 json!({"op": "mapPut", "key": "k", "nameBase64": "AA==", "value": "v"}),

@@ -378,6 +378,18 @@ pub struct RequestArgs {
     /// Streams to each node [default: 1]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub connections: Option<u32>,
+    /// Send GET, SET and DEL to database 0 of the Redis API at these addresses, without TLS
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', value_parser = parse_address, conflicts_with = "bucket")]
+    pub redis: Vec<String>,
+}
+
+fn parse_address(text: &str) -> Result<String, String> {
+    match text.rsplit_once(':') {
+        Some((host, port)) if !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok() => {
+            Ok(text.to_owned())
+        }
+        _ => Err("it must be a host and a port, such as 127.0.0.1:6379".to_owned()),
+    }
 }
 
 /// Reads the size of a value. No cluster takes larger ones than 16 MiB.
@@ -395,7 +407,15 @@ fn parse_rate(text: &str) -> Result<f64, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{parse_rate, parse_value_size};
+    use super::{parse_address, parse_rate, parse_value_size};
+
+    #[test]
+    fn an_address_has_a_host_and_a_port() {
+        assert!(parse_address("[::1]:6379").is_ok() && parse_address("cache:6379").is_ok());
+        for wrong in ["cache", ":6379", "cache:x", "redis://cache:6379"] {
+            assert!(parse_address(wrong).is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn a_rate_may_be_a_fraction_or_in_thousands() {

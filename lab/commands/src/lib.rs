@@ -37,6 +37,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use driftkv_admin as admin;
 use driftkv_commands::args::Output;
+use driftkv_commands::connector::connector;
 use driftkv_commands::endpoints::Endpoints;
 use driftkv_commands::error::{Exit, Failure, Refusal, refusal_hint};
 use driftkv_commands::program;
@@ -83,12 +84,12 @@ async fn load(args: &LoadArgs) -> Result<(), Failure> {
     if args.print_plan {
         return print_plan(&plan, nodes_of_print(args)?);
     }
-    let endpoints = Endpoints::find(&args.connection)?;
-    let clients = endpoints.clients()?.to_vec();
+    let (endpoints, clients) = addresses(args)?;
     let cluster = KnownCluster::find(&endpoints, args.chaos.is_some()).await;
-    let mut quorums = cluster.quorums();
+    // Replies in RESP do not say whether their quorum was sloppy, so the cluster's quorums would promise too much.
+    let mut quorums = if plan.request.redis { Quorums::default() } else { cluster.quorums() };
     refuse_quorums(&plan, quorums)?;
-    if quorums.n == 0 && !args.connection.admin.is_empty() {
+    if quorums.n == 0 && !plan.request.redis && !args.connection.admin.is_empty() {
         // Nodes of version 0.1.0 do not tell clients how many replicas a key has.
         quorums.n = admin::layout(&endpoints.admin).await.map_or(0, |layout| layout.replication_factor);
     }
@@ -123,6 +124,21 @@ async fn load(args: &LoadArgs) -> Result<(), Failure> {
     let results = Results::new(&plan, clients.len(), &outcome, &injection.records);
     report(&results, out.as_ref(), args.output)?;
     verdict(&results, injection)
+}
+
+/// The cluster, and the addresses to which the load goes.
+fn addresses(args: &LoadArgs) -> Result<(Endpoints, Vec<String>), Failure> {
+    let redis = &args.request.redis;
+    // Only faults need the other ports, so without them any server that speaks RESP will do.
+    let endpoints = match redis.is_empty() || args.chaos.is_some() {
+        true => Endpoints::find(&args.connection)?,
+        false => {
+            let connector = connector(&args.connection)?;
+            Endpoints { connector, client: Vec::new(), admin: Vec::new(), file: None, data: None }
+        }
+    };
+    let clients = if redis.is_empty() { endpoints.clients()?.to_vec() } else { redis.clone() };
+    Ok((endpoints, clients))
 }
 
 fn options(cluster: Quorums, out: Option<RunDir>, stop: Arc<AtomicBool>, display: &Display) -> Options {
@@ -197,6 +213,9 @@ fn painted(text: &str, paint: Paint) -> String {
 /// How many nodes a printed plan is for: those of the cluster that was named or is here, else
 /// [`PRINT_NODES`].
 fn nodes_of_print(args: &LoadArgs) -> Result<usize, Failure> {
+    if !args.request.redis.is_empty() {
+        return Ok(args.request.redis.len());
+    }
     match Endpoints::find_any(&args.connection)? {
         Some(endpoints) => Ok(endpoints.clients()?.len()),
         None => Ok(PRINT_NODES),

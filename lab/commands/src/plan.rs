@@ -26,6 +26,11 @@ pub fn read(args: &LoadArgs) -> Result<Plan, Failure> {
     };
     request(args, &mut plan.request);
     plan.check().map_err(|error| failure(&error, args))?;
+    if plan.request.redis && args.request.redis.is_empty() && !args.print_plan {
+        return Err(
+            Failure::usage("the plan is for the Redis API").hint("Name its addresses with --redis. Nothing was sent.")
+        );
+    }
     match plan.duration() {
         Some(length) if args.chaos.is_some() && args.chaos_at >= length => {
             let (at, end) = (args.chaos_at.as_secs_f64(), length.as_secs_f64());
@@ -42,6 +47,7 @@ pub fn failure(error: &PlanError, args: &LoadArgs) -> Failure {
         (Some(file), field) => format!("{}: {field}", file.display()),
         (None, "until") => "--ops".to_owned(),
         (None, "arrivals") => "--rate, --arrivals and --duration".to_owned(),
+        (None, field @ ("r" | "w")) => format!("-{field}"),
         (None, field) => format!("--{}", field.replace('_', "-")),
     };
     Failure::usage(format!("{place}: {}", error.why)).hint("Nothing was sent.")
@@ -76,6 +82,7 @@ fn request(args: &LoadArgs, request: &mut Request) {
     request.timeout = flags.timeout.unwrap_or(request.timeout);
     request.retry = flags.retry.unwrap_or(request.retry);
     request.connections = flags.connections.map_or(request.connections, |count| count as usize);
+    request.redis |= !flags.redis.is_empty();
 }
 
 fn pace(args: &LoadArgs) -> Result<Pace, Failure> {
@@ -177,6 +184,10 @@ mod tests {
             ("--arrivals step:0:0:2", "--arrivals"),
             ("--value-bytes 55", "56 or more"),
             ("--distribution zipf:-1", "--distribution"),
+            ("--redis a:1 --mix count=1", "--mix"),
+            ("--redis a:1 --routing ring", "--routing"),
+            ("--redis a:1 --read-mode monotonic", "--read-mode"),
+            ("--redis a:1 -w 3", "-w"),
             ("--plan /no/such/file", "/no/such/file"),
             ("--duration 1s --chaos x.yaml", "--chaos-at"),
             ("--rate 5 --duration 5s --chaos x.yaml --chaos-at 5s", "--chaos-at"),

@@ -29,6 +29,7 @@ mod meter;
 mod open;
 mod perform;
 mod record;
+mod redis;
 mod retry;
 mod routing;
 mod sessions;
@@ -46,6 +47,7 @@ use freshness::Freshness;
 pub use link::Link;
 pub use maps::{entries, union};
 use meter::Meter;
+use redis::Pool;
 use routing::Router;
 
 /// How long to wait for the first connection to any node.
@@ -115,7 +117,10 @@ struct Run {
     options: RunOptions,
     started: Instant,
     targets: Vec<String>,
+    /// Empty if the plan uses the Redis API.
     links: Vec<Link>,
+    /// Empty unless it does.
+    pools: Vec<Pool>,
     /// `None` unless the plan routes by the ring.
     router: Option<Router>,
     history: Option<Writer>,
@@ -134,7 +139,8 @@ struct RunOptions {
     targets: usize,
 }
 
-/// Runs `plan` against the nodes at `endpoints` (their client ports) and returns a summary.
+/// Runs `plan` against the nodes at `endpoints` and returns a summary. These are their client ports,
+/// or the ports of their Redis API if the plan says so.
 ///
 /// Needs a multi-threaded tokio runtime with time and I/O.
 /// Errors: the run cannot begin, a file cannot be written, or the load client itself breaks.
@@ -150,7 +156,8 @@ pub async fn run(plan: &Plan, endpoints: &[String], mut options: Options) -> Res
             return Err(LoadError::Options(why.to_owned()));
         }
     }
-    let last_write_wins = options.out.is_some() && last_write_wins(&options.connector, endpoints, plan).await;
+    let last_write_wins =
+        plan.request.redis || (options.out.is_some() && last_write_wins(&options.connector, endpoints, plan).await);
     let logs = options.out.as_ref().map(|out| run.keep(out, last_write_wins)).transpose()?;
     run.started = Instant::now();
     // The receiver may be gone, and then nobody needs the time.
@@ -198,7 +205,12 @@ impl Run {
                 "an earlier run left {given} sessions, but the plan has {planned}"
             )));
         }
-        let links = endpoints.iter().flat_map(|endpoint| std::iter::repeat_n(endpoint, request.connections));
+        if request.redis && options.connector.credentials().is_some() {
+            let why = "the load speaks RESP only without TLS and tokens, so it needs an unsecured cluster";
+            return Err(LoadError::Options(why.to_owned()));
+        }
+        let (resp, grpc): (&[String], &[String]) = if request.redis { (endpoints, &[]) } else { (&[], endpoints) };
+        let links = grpc.iter().flat_map(|endpoint| std::iter::repeat_n(endpoint, request.connections));
         let longest = match &plan.pace {
             Pace::Closed { .. } => request.timeout * 2 + request.retry * 2,
             Pace::Open { duration, .. } => *duration + request.timeout * 3 + request.retry * 2,
@@ -210,6 +222,7 @@ impl Run {
             history: None,
             router: None,
             links: links.map(|endpoint| Link::open(options.connector.clone(), endpoint.clone(), in_flight)).collect(),
+            pools: resp.iter().map(|endpoint| Pool::new(endpoint)).collect(),
             sessions,
             filler: Filler::new(options.run, plan.seed, plan.workload.value_bytes),
             meter: Meter::new(longest),
@@ -226,6 +239,12 @@ impl Run {
         let mut last = None;
         for link in &self.links {
             match link.session(deadline).await {
+                Ok(_) => return Ok(()),
+                Err(error) => last = Some(error),
+            }
+        }
+        for pool in &self.pools {
+            match pool.connection(CONNECT_MAX).await {
                 Ok(_) => return Ok(()),
                 Err(error) => last = Some(error),
             }

@@ -206,6 +206,7 @@ impl Plan {
     pub fn check(&self) -> Result<(), PlanError> {
         self.workload.check()?;
         self.request.check()?;
+        self.check_redis()?;
         match &self.pace {
             Pace::Closed { until: Until::Ops(0) } => Err(PlanError::new("until", "there must be 1 operation or more")),
             Pace::Closed { until: Until::After(Duration::ZERO) } | Pace::Open { duration: Duration::ZERO, .. } => {
@@ -222,6 +223,23 @@ impl Plan {
             Pace::Open { arrivals, duration, .. } => arrivals.check(*duration),
             Pace::Closed { .. } => Ok(()),
         }
+    }
+
+    /// Refuses what a plan for the Redis API asks for in vain.
+    fn check_redis(&self) -> Result<(), PlanError> {
+        let (workload, request, usual) = (&self.workload, &self.request, Request::default());
+        let by_cluster = "over the Redis API, the database and the cluster decide this, so leave it out";
+        let conflicts = [
+            ("mix", workload.mix.has_maps(), "over the Redis API, it takes only get, put, delete and rmw"),
+            ("writes", workload.writes == Writes::Blind, "the Redis API has no siblings, so choose overwrite"),
+            ("routing", workload.routing == Routing::Ring, "the Redis API shows no ring, so choose sticky or random"),
+            ("connections", request.connections != 1, "over the Redis API, each request in flight has its own"),
+            ("read_mode", request.read_mode != usual.read_mode, by_cluster),
+            ("r", request.r != usual.r, by_cluster),
+            ("w", request.w != usual.w, by_cluster),
+        ];
+        let conflict = conflicts.into_iter().find(|(_, is_asked, _)| request.redis && *is_asked);
+        conflict.map_or(Ok(()), |(field, _, why)| Err(PlanError::new(field, why)))
     }
 
     /// The endless stream of operations of one worker. `targets` is the number of nodes to spread

@@ -82,6 +82,10 @@ fn add_run(written: &mut Written, run: &Path) -> Result<u128, ReadError> {
     let header = reader.header().clone();
     let number = number(run, &header.run)?;
     let plan = Plan::of_history(&header, &run.join("history.jsonl"))?;
+    if plan.request.redis {
+        let why = "the run used the Redis API, whose keys a final read does not find; judge it without a cluster";
+        return Err(ReadError::Line { path: run.join("history.jsonl"), line: 1, why: why.to_owned() });
+    }
     written.is_alone = written.runs == 1 && header.is_alone();
     written.is_for_loads = header.is_for_loads();
     written.bucket = plan.workload.bucket;

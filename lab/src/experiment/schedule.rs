@@ -93,6 +93,7 @@ pub fn plan(spec: &Spec, seed: u64) -> Plan {
             timeout: request.timeout,
             retry: request.retry.unwrap_or(Duration::ZERO),
             connections: request.connections,
+            redis: false,
         },
     }
 }

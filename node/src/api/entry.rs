@@ -12,9 +12,11 @@ mod watch;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::fairness::UserName;
 use driftkv_core::buckets::{Buckets, Conflicts};
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Request};
+use driftkv_core::effect::{List, Listed};
 use driftkv_proto::v1;
 use driftkv_proto::v1::session_reply::Reply as Wire;
 use driftkv_wire::answer::{self, Quorum};
@@ -157,6 +159,15 @@ impl KvApi {
         }
         let reply = page.finish()?;
         call.reserve(v1::ListReply { next_page_token: call.pass.sign(reply.next_page_token), ..reply })
+    }
+
+    /// Takes one step of a listing that `user` may make, when it is that user's turn.
+    pub(super) async fn list_step(&self, user: &UserName, step: List) -> Result<Listed, Failure> {
+        let _turn = self.pages.take(user).await.map_err(Failure::OverShare)?;
+        match self.handle.admin(AdminRequest::List(step)).await {
+            Some(AdminReply::Listed(listed)) => listed,
+            _ => Err(Failure::ShuttingDown { maybe_applied: false }),
+        }
     }
 
     /// Serves a request for one key. `name` is what the audit log calls it.

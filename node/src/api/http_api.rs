@@ -151,7 +151,7 @@ async fn serve(shared: Arc<Shared>, operation: &'static Operation, request: Requ
 
 async fn no_route(State(shared): State<Arc<Shared>>, mut head: Parts) -> Result<Response, Problem> {
     shared.admit(NO_CALL, &mut head).await?;
-    let is_keyless = |rest: &str| matches!(rest.split_once('/'), Some((_, "keys/" | "maps/")));
+    let is_keyless = |rest: &str| matches!(rest.split_once('/'), Some((_, "keys/" | "maps/" | "redis/")));
     if head.uri.path().strip_prefix(target::BUCKETS).is_some_and(is_keyless) {
         return Err(Problem::invalid("the key is empty; it needs at least one byte"));
     }

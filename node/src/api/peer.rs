@@ -5,10 +5,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::api::redis::Scripts;
 use driftkv_core::id::Incarnation;
 use driftkv_core::message::Class;
 use driftkv_proto::v1::peer_server::Peer;
 use driftkv_proto::v1::{Handshake, PeerFrame};
+use driftkv_proto::v1::{ScriptReply, ScriptRequest};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -30,12 +32,13 @@ pub struct PeerApi {
     identity: Arc<Identity>,
     faults: Faults,
     handle: Handle,
+    scripts: Scripts,
 }
 
 impl PeerApi {
     /// Hands what arrives to the engine behind `handle`.
-    pub fn new(identity: Arc<Identity>, faults: Faults, handle: Handle) -> PeerApi {
-        PeerApi { identity, faults, handle }
+    pub fn new(identity: Arc<Identity>, faults: Faults, handle: Handle, scripts: Scripts) -> PeerApi {
+        PeerApi { identity, faults, handle, scripts }
     }
 
     async fn accept(&self, class: Class, mut frames: Streaming<PeerFrame>) -> Result<Response<Answers>, Status> {
@@ -112,5 +115,9 @@ impl Peer for PeerApi {
 
     async fn background(&self, request: Request<Streaming<PeerFrame>>) -> Result<Response<Answers>, Status> {
         self.accept(Class::Background, request.into_inner()).await
+    }
+
+    async fn script(&self, request: Request<ScriptRequest>) -> Result<Response<ScriptReply>, Status> {
+        Ok(Response::new(self.scripts.answer(request.get_ref())))
     }
 }

@@ -14,6 +14,7 @@ use super::bucket::Declared;
 use super::flags::Flags;
 use super::mode::Mode;
 use super::ratio::Ratio;
+use super::redis::DeclaredDatabase;
 use super::size::Size;
 use super::span::Span;
 use crate::telemetry::LogFormat;
@@ -57,6 +58,7 @@ settings! {
     listen_peer: SocketAddr,
     listen_admin: SocketAddr,
     listen_metrics: SocketAddr,
+    listen_redis: SocketAddr,
     advertise_client: String,
     advertise_peer: String,
     advertise_admin: String,
@@ -81,6 +83,8 @@ settings! {
     default_ttl: Span,
     #[serde(alias = "bucket")]
     buckets: Vec<Declared>,
+    #[serde(alias = "redis-database")]
+    redis_databases: Vec<DeclaredDatabase>,
     reap_after: Span,
     replica_timeout: Span,
     in_flight_max: u32,

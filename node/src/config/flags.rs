@@ -7,11 +7,12 @@ use std::path::PathBuf;
 use clap::{ArgAction, Parser};
 use driftkv_core::config::{ClusterConfig, Limits};
 use driftkv_proto::listen::every_address;
-use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, METRICS_PORT, PEER_PORT};
+use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, METRICS_PORT, PEER_PORT, REDIS_PORT};
 
 use super::bucket::Declared;
 use super::mode::Mode;
 use super::ratio::Ratio;
+use super::redis::DeclaredDatabase;
 use super::size;
 use super::span::Span;
 use crate::telemetry::LogFormat;
@@ -119,6 +120,10 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_LISTEN_METRICS", help_heading = ADDRESSES, value_name = "IP:PORT",
           default_value_t = every_address(METRICS_PORT))]
     pub listen_metrics: SocketAddr,
+    /// Address for Redis clients. It is used only with --redis-database
+    #[arg(long, env = "DRIFTKV_LISTEN_REDIS", help_heading = ADDRESSES, value_name = "IP:PORT",
+          default_value_t = every_address(REDIS_PORT))]
+    pub listen_redis: SocketAddr,
     /// Address under which clients reach this node. A bootstrap that names another one is refused
     #[arg(long, env = "DRIFTKV_ADVERTISE_CLIENT", help_heading = ADDRESSES,
           value_name = "HOST:PORT")]
@@ -222,6 +227,12 @@ pub struct Flags {
     #[arg(long = "bucket", env = "DRIFTKV_BUCKET", help_heading = CLUSTER, value_name = "NAME,SETTING=VALUE",
           value_delimiter = ';')]
     pub buckets: Vec<Declared>,
+    /// A database of the Redis API, such as `0,bucket=sessions,allow=Conditions+Counters`. It can also allow
+    /// `Scripts` and `ManyKeys`, or `none`. Repeat the flag for more databases, or separate them by `;`. The file
+    /// has a list `redis-databases`, each with `number`, `bucket` and a list `allow`
+    #[arg(long = "redis-database", env = "DRIFTKV_REDIS_DATABASE", help_heading = CLUSTER,
+          value_name = "NUMBER,SETTING=VALUE", value_delimiter = ';')]
+    pub redis_databases: Vec<DeclaredDatabase>,
     /// How long a deleted or expired key is kept, so that retries of its puts are recognised. By default it
     /// is twice --request-timeout-max
     #[arg(long, env = "DRIFTKV_REAP_AFTER", help_heading = CLUSTER, value_name = "DURATION")]

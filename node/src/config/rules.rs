@@ -5,6 +5,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 
+use driftkv_config::redis::{Database, DatabaseError, Databases};
 use driftkv_core::buckets::{Bucket, BucketError, Buckets};
 use driftkv_core::config::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field, Limits, Mode};
 use driftkv_core::layout::MEMBER_TEXT_BYTES_MAX;
@@ -30,6 +31,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
     let broken = cluster.validate().err().unwrap_or_default();
     problems.0.extend(broken.iter().map(|error| error.describe(flag_name)));
     let buckets = problems.buckets(&flags, &cluster);
+    let redis = problems.databases(&flags, &cluster);
     if cluster.mode == Mode::UnsafeLeader && !flags.allow_faults {
         problems.add("--mode is unsafe-leader, which can lose writes; allowed is that only with --allow-faults");
     }
@@ -53,6 +55,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         listen_peer: flags.listen_peer,
         listen_admin: flags.listen_admin,
         listen_metrics: flags.listen_metrics,
+        listen_redis: flags.listen_redis,
         advertise_client: flags.advertise_client,
         advertise_peer: flags.advertise_peer,
         advertise_admin: flags.advertise_admin,
@@ -61,6 +64,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         security_dir: flags.security_dir,
         cluster,
         buckets,
+        redis,
         request_timeout_ms: milliseconds(flags.request_timeout),
         request_timeout_ms_max: milliseconds(flags.request_timeout_max),
         replica_timeout_ms: milliseconds(flags.replica_timeout).into(),
@@ -141,12 +145,16 @@ impl Problems {
     }
 
     fn addresses(&mut self, flags: &Flags) {
-        self.listen(&[
+        let mut listeners = vec![
             ("--listen-client", flags.listen_client),
             ("--listen-peer", flags.listen_peer),
             ("--listen-admin", flags.listen_admin),
             ("--listen-metrics", flags.listen_metrics),
-        ]);
+        ];
+        if !flags.redis_databases.is_empty() {
+            listeners.push(("--listen-redis", flags.listen_redis));
+        }
+        self.listen(&listeners);
         self.address("--advertise-client", flags.advertise_client.as_deref());
         self.address("--advertise-peer", flags.advertise_peer.as_deref());
         self.address("--advertise-admin", flags.advertise_admin.as_deref());
@@ -171,6 +179,17 @@ impl Problems {
                 self.add(format!("--bucket {name:?}: {setting} {problem}"));
             }
             Buckets::default()
+        })
+    }
+
+    fn databases(&mut self, flags: &Flags, cluster: &ClusterConfig) -> Databases {
+        let declared: Vec<Database> = flags.redis_databases.iter().map(Database::from).collect();
+        Databases::new(declared.clone(), cluster).unwrap_or_else(|errors| {
+            for DatabaseError { index, field, problem } in errors {
+                let number = declared.get(index).map(|database| database.number).unwrap_or_default();
+                self.add(format!("--redis-database {number}: {field} {problem}"));
+            }
+            Databases::default()
         })
     }
 

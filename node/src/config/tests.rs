@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod buckets;
+mod redis;
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -72,7 +72,7 @@ impl Handshaker {
         // server ends.
         tokio::spawn(async move { self.to.send(Ok(connection)).await });
         let is_required = self.security.as_ref().is_some_and(Security::is_required);
-        let has_users = self.security.is_some() && self.port == PortKind::Client;
+        let has_users = self.security.is_some() && self.port.is_for_users();
         if let Some(security) = self.security
             && self.port == PortKind::Peer
             && (remote.has_tls || !is_required)
@@ -95,6 +95,7 @@ impl Handshaker {
     async fn handshake(&self, stream: TcpStream, address: SocketAddr) -> io::Result<(Stream, bool)> {
         let security = match &self.security {
             Some(security) if speaks_tls(&stream).await? => security,
+            _ if self.port == PortKind::Redis => return Ok((Stream::Clear(stream), false)),
             _ => return has_clear_preface(&stream).await.map(|is_http2| (Stream::Clear(stream), is_http2)),
         };
         let shaken = TlsAcceptor::from(security.server_config(self.port)).accept(stream).await;
@@ -103,6 +104,9 @@ impl Handshaker {
                 security.refuse_handshake(&Remote::new(address, true), &why.to_string());
             }
         })?;
+        if self.port == PortKind::Redis {
+            return Ok((Stream::Tls { stream: Box::new(stream), unread: Vec::new() }, false));
+        }
         let mut said = Vec::with_capacity(PREFACE.len());
         while said.len() < PREFACE.len() && PREFACE.starts_with(&said) {
             said.push(stream.read_u8().await?);

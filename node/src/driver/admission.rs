@@ -100,6 +100,7 @@ pub(super) fn reply_bytes(reply: &Reply) -> usize {
             context.len() + siblings.iter().flat_map(|sibling| &sibling.value).map(|value| value.len()).sum::<usize>()
         }
         Reply::Put { context, .. } => context.len(),
+        Reply::Redis { outcome, .. } => outcome.size(),
         Reply::Map { entries, .. } => {
             entries.iter().map(|it| size_of_val(it) + it.name.len() + field_bytes(&it.content)).sum()
         }

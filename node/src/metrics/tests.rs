@@ -97,6 +97,7 @@ fn used() -> Metrics {
     metrics.event(&Event::RecordMerged(7));
     metrics.synced(Written { records: 3, bytes: 300 }, Duration::from_millis(1));
     metrics.synced(Written::default(), Duration::from_millis(1));
+    metrics.redis().refused(0, driftkv_core::redis::Allowance::Counters);
     metrics
 }
 

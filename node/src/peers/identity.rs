@@ -91,6 +91,13 @@ impl Identity {
         self.incarnation
     }
 
+    /// Where the layout says that the other members listen for peers.
+    pub fn peer_addresses(&self) -> Vec<String> {
+        let known = self.known();
+        let others = known.iter().flat_map(|known| &known.members).filter(|(member, _)| **member != self.incarnation);
+        others.map(|(_, named)| named.address.clone()).collect()
+    }
+
     pub(super) fn process(&self) -> Process {
         self.process
     }

@@ -176,7 +176,7 @@ impl AuthContext {
         })
     }
 
-    /// Judges a request for one key. The right to a bucket covers its values and its maps.
+    /// Judges a request for one key. The right to a bucket covers its values, maps and Redis keys.
     pub fn permit(&mut self, call: &str, mut request: Request) -> Result<Permitted, v1::Error> {
         self.renew(call)?;
         if let Some(checked) = &mut self.0 {

@@ -1,7 +1,7 @@
 //! The certificates of a node, as settings for handshakes.
 //!
 //! Invariants: only the peer port asks for a certificate, and it takes only that of the cluster's nodes. The
-//! external certificate is shown only on the client port. Injected faults of the clock do not reach this.
+//! external certificate is shown only on the ports for users. Injected faults of the clock do not reach this.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -93,7 +93,7 @@ impl Trust {
 
     pub(super) fn server_config(&self, port: PortKind) -> Arc<ServerConfig> {
         Arc::clone(match port {
-            PortKind::Client => &self.for_clients,
+            PortKind::Client | PortKind::Redis => &self.for_clients,
             PortKind::Peer => &self.for_peers,
             PortKind::Admin => &self.for_admins,
         })

@@ -105,14 +105,16 @@ fn tag_and_flags(key: &[u8], record: &[u8]) -> (u64, u8) {
     (item_hash, (u8::from(has_value) * HAS_VALUE) | (u8::from(may_need_reaping) * MAY_NEED_REAPING))
 }
 
-/// The name of the bucket in a storage key. Its values and its maps have the same one.
+/// The name of the bucket in a storage key. Its values, its maps and its Redis keys have the same one.
 pub(super) fn bucket_in(key: &[u8]) -> &[u8] {
     let Some((length, rest)) = key.get(16..).and_then(<[u8]>::split_first_chunk) else { return &[] };
     bucket_name(rest.get(..u32::from_be_bytes(*length) as usize).unwrap_or_default())
 }
 
 fn bucket_name(bucket: &[u8]) -> &[u8] {
-    bucket.strip_prefix(&[0xFF]).unwrap_or(bucket)
+    match bucket {
+        [0xFE | 0xFF, name @ ..] | name => name,
+    }
 }
 
 fn entry(driftkv_log::Entry { id, tag, flags, bytes, is_damaged }: driftkv_log::Entry) -> Entry {

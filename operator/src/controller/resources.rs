@@ -121,6 +121,9 @@ pub fn draft(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<(
         if kind == Kind::PodDisruptionBudget {
             network::settle_budget(&mut body, &templates.pod_disruption_budget, shape.is_healing);
         }
+        if kind == Kind::NetworkPolicy && cluster.spec.redis.is_some() {
+            network::admit_redis_clients(&mut body);
+        }
         let wanted = finish(cluster, &names, kind, body);
         objections.extend(refusal.map(|message| Objection::new(&wanted, Reason::InvalidSpec, message)));
         all.push(wanted);
@@ -144,7 +147,7 @@ fn plain(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<[(Kin
         (Kind::ServiceAccount, serde_json::to_value(network::service_account(&names))?),
         (Kind::ConfigMap, serde_json::to_value(config)?),
         (Kind::Service, serde_json::to_value(network::nodes_service(&names, shape.has_folder))?),
-        (Kind::Service, serde_json::to_value(network::client_service(&names, shape.has_folder))?),
+        (Kind::Service, serde_json::to_value(network::client_service(&names, &cluster.spec, shape.has_folder))?),
         (Kind::NetworkPolicy, serde_json::to_value(network::policy(&names, cluster.spec.allow_faults))?),
         (Kind::PodDisruptionBudget, serde_json::to_value(network::disruption_budget(&names))?),
         (Kind::ServiceMonitor, network::monitor(&names, &defaults.monitor_labels)),

@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use driftkv_proto::security::folder::{CERTIFICATE, Files};
-use driftkv_proto::{ADMIN_PORT, CLIENT_PORT};
+use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, REDIS_PORT};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Secret;
@@ -39,7 +39,7 @@ use super::plan::{MOVING, condition};
 use super::reason::Reason;
 use super::token::{self, Securing};
 use crate::crd::{KVCluster, KVClusterStatus, Phase};
-use crate::credentials::{ClusterCredentials, KEYS_FILE};
+use crate::credentials::{ClusterCredentials, KEYS_FILE, RedisEndpoint};
 use crate::spec::{SecurityMode, UserSpec};
 use decision::{Decision, Stored};
 use secrets::{Secrets, Write};
@@ -270,7 +270,8 @@ impl Step<'_> {
         credentials: &ClusterCredentials,
         known: BTreeSet<String>,
     ) -> (Vec<Write>, BTreeSet<String>) {
-        let files = credentials.user_files(&self.names.client_host(), CLIENT_PORT);
+        let redis = RedisEndpoint { port: REDIS_PORT, databases: self.cluster.spec.databases() };
+        let files = credentials.user_files_with_redis(&self.names.client_host(), CLIENT_PORT, redis);
         let present: BTreeSet<String> = decision::users(credentials).into_iter().map(|user| user.name).collect();
         let all: Vec<String> = files.keys().chain(known.difference(&present)).cloned().collect();
         let (secrets, names) = (&self.secrets, &self.names);

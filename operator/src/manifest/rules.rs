@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use driftkv_config::buckets::Buckets;
 use driftkv_config::cluster::{ClusterConfig, ConfigError, DISK_BYTES_RESERVED_CEILING, Field};
+use driftkv_config::redis::Databases;
 
 use super::patterns::{
     is_bucket, is_class, is_domain, is_duration, is_endpoint, is_host, is_image, is_key, is_label, is_pattern,
@@ -14,8 +15,8 @@ use super::patterns::{
 use super::{Metadata, NAME_BYTES_MAX};
 use crate::amount::billionths;
 use crate::spec::{
-    BackupsSpec, BucketSpec, Conflicts, Effect, KVClusterSpec, Matching, MaxBytes, Mode, NEVER, PodsSpec, Resources,
-    SecuritySpec, Toleration, TracingSpec, UserSpec, advice_for_few_nodes, quota,
+    BackupsSpec, BucketSpec, Conflicts, DatabaseSpec, Effect, KVClusterSpec, Matching, MaxBytes, Mode, NEVER, PodsSpec,
+    Resources, SecuritySpec, Toleration, TracingSpec, UserSpec, advice_for_few_nodes, quota,
 };
 
 /// How a manifest says what `--ttl never` says.
@@ -27,10 +28,12 @@ const NAME_MAX: usize = 253;
 const ENTRIES_MAX: usize = 16;
 const ZONES_MAX: usize = 1024;
 const USERS_MAX: usize = 64;
+const DATABASES_MAX: usize = 64;
 /// The most names of a certificate, and the most buckets in each list of a user.
 const TEXTS_MAX: usize = 32;
 const QUOTA_KEYS_MAX: u64 = 10u64.pow(15);
 const TOKENS_MAX: usize = 4;
+const BUCKET_ALLOWED: &str = "a whole name of 1 to 128 characters, without spaces or any of * , ; =";
 
 /// One sentence for each broken rule, which starts with the field.
 pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String> {
@@ -54,6 +57,7 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
         allowed_duration(spec.reap_after.as_deref()),
     );
     problems.buckets(spec);
+    problems.redis(spec);
     problems.storage(spec);
     problems.backups(spec.backups.as_ref());
     problems.security(spec.security.as_ref());
@@ -125,10 +129,9 @@ impl Problems {
     fn buckets(&mut self, spec: &KVClusterSpec) {
         for (index, bucket) in spec.buckets.iter().enumerate() {
             let field = |name: &str| format!("spec.buckets[{index}].{name}");
-            let allowed = "a whole name of 1 to 128 characters, without spaces or any of * , ; =";
             // Core reports an empty name.
             let name = Some(bucket.name.as_str()).filter(|name| !name.is_empty());
-            self.text(&field("name"), name, 128, is_bucket, allowed);
+            self.text(&field("name"), name, 128, is_bucket, BUCKET_ALLOWED);
             let is_ttl = |text: &str| text == NEVER || is_duration(text);
             let allowed = format!("never, or {}", allowed_duration(bucket.default_ttl.as_deref()));
             self.text(&field("defaultTtl"), bucket.default_ttl.as_deref(), 24, is_ttl, &allowed);
@@ -139,6 +142,21 @@ impl Problems {
         }
         let buckets = Buckets::new(spec.buckets.iter().map(BucketSpec::for_rules).collect(), &spec.into());
         self.0.extend(buckets.err().into_iter().flatten().map(|error| format!("spec.{error}")));
+    }
+
+    fn redis(&mut self, spec: &KVClusterSpec) {
+        let databases = spec.databases();
+        self.check(spec.redis.is_none() || !databases.is_empty(), || {
+            "spec.redis.databases is empty; declare a database, or leave out spec.redis".to_owned()
+        });
+        self.count("spec.redis.databases", databases.len(), DATABASES_MAX);
+        for (index, database) in databases.iter().enumerate() {
+            // The rules of the nodes report an empty name.
+            let bucket = Some(database.bucket.as_str()).filter(|bucket| !bucket.is_empty());
+            self.text(&format!("spec.redis.databases[{index}].bucket"), bucket, 128, is_bucket, BUCKET_ALLOWED);
+        }
+        let checked = Databases::new(databases.iter().map(DatabaseSpec::for_rules).collect(), &spec.into());
+        self.0.extend(checked.err().into_iter().flatten().map(|error| format!("spec.{error}")));
     }
 
     fn quota(&mut self, field: impl Fn(&str) -> String, keys: Option<u64>, bytes: Option<&MaxBytes>) {

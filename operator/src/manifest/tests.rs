@@ -34,6 +34,9 @@ fn the_example_is_the_default_but_for_what_it_says() {
     let mut expected: KVClusterSpec = parse(SMALLEST).unwrap().spec;
     expected.replicas = 5;
     expected.allow_faults = true;
+    let allow = ["Counters", "Conditions", "Scripts", "ManyKeys"];
+    let redis = serde_json::json!({"databases": [{"number": 0, "bucket": "redis", "allow": allow}]});
+    expected.redis = serde_json::from_value(redis).unwrap();
     assert_eq!(example.spec, expected);
     assert_eq!(example.metadata.name, "demo");
 }
@@ -325,7 +328,9 @@ fn the_bounds_of_the_crd_are_those_of_the_configuration() {
         assert_eq!((schema["minimum"].as_u64(), schema["maximum"].as_u64()), (Some(1), Some(max)), "{schema}");
     }
     assert_eq!(spec["buckets"]["maxItems"], driftkv_config::buckets::BUCKETS_MAX);
-    for field in [&spec["buckets"], &limits["namesMax"], &spec["limits"]["default"]["namesMax"]] {
+    let number = &spec["redis"]["properties"]["databases"]["items"]["properties"]["number"];
+    assert_eq!(number["maximum"].as_u64(), Some(driftkv_config::redis::NUMBER_MAX.into()));
+    for field in [&spec["buckets"], &spec["redis"], &limits["namesMax"], &spec["limits"]["default"]["namesMax"]] {
         assert!(field.get("default").is_none() && !field.is_number(), "it would replace the pods of all clusters");
     }
     let rule = spec["limits"]["x-kubernetes-validations"][0]["rule"].as_str().unwrap();
@@ -375,4 +380,17 @@ fn each_broken_rule_of_a_bucket_names_its_place_in_the_list() {
     let error = refused_spec("  buckets: [{name: a, defaultTtl: 60}]\n");
     assert!(error.contains("60 needs a unit, as in 60s"), "{error}");
     parse_manifest(include_str!("../../../examples/buckets.yaml"), "buckets.yaml").unwrap();
+}
+
+#[test]
+fn each_broken_rule_of_a_database_names_its_place_in_the_list() {
+    let databases = "{number: 0, bucket: 'a*', allow: []}, {number: 256, bucket: b, allow: []}, \
+                     {number: 0, bucket: c, allow: [Scripts]}";
+    let error = refused_spec(&format!("  redis: {{databases: [{databases}]}}\n"));
+    let parts = ["[0].bucket is \"a*\"; allowed", "[1].number is 256; allowed", "[2].number is that of an earlier"];
+    assert_eq!(error.lines().count(), parts.len(), "{error}");
+    let is_named = |(line, part): (&str, &str)| line.contains(&format!("spec.redis.databases{part}"));
+    assert!(error.lines().zip(parts).all(is_named), "{error}");
+    let error = refused_spec("  redis: {databases: [{number: 0, bucket: a}]}\n");
+    assert!(error.contains("allow"), "{error}");
 }

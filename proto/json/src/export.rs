@@ -1,22 +1,25 @@
 //! One line of an export, as `driftkv export` and `driftkv-node salvage` write it.
-//! Invariant: the key comes first and the mark last, for scripts that find fields by their place in the line.
+//! Invariants: the key comes first and the mark last, for scripts that find fields by their place in the line.
+//! A Redis key has a field of its own, so that an older `import` refuses it instead of writing a map.
 //! Not here: reading such lines (`cli/commands/src/transfer/record.rs`).
 
 use bytes::Bytes;
 use driftkv_proto::v1;
 use serde_json::{Map, Value};
 
-use crate::{Entry, Key, encoding, fields, printable};
+use crate::{Entry, Key, RedisValue, encoding, fields, printable};
 
-/// A key with its values, or with its map. Exactly one of the two lists is empty.
+/// A key with its values, with its map, or of the Redis API. Exactly one of the two lists is empty.
 #[derive(Debug)]
 pub struct ExportLine<'a> {
     /// The key and its bucket.
     pub key: Key,
     /// Its siblings, each with its expiry in milliseconds since 1970, or 0.
     pub values: &'a [(Bytes, u64)],
-    /// The fields and counters of its map.
+    /// The fields and counters of its map, or the entries of the Redis key.
     pub entries: &'a [v1::Entry],
+    /// Unspecified, unless it is a Redis key.
+    pub redis_type: v1::RedisType,
     /// Whether the line begins an export.
     pub is_first: bool,
     /// The number of keys in the export that this line ends.
@@ -35,7 +38,9 @@ impl ExportLine<'_> {
             text.pop();
             text += &format!(",\"{field}\":{value}}}");
         };
-        if !self.entries.is_empty() {
+        if let Some(redis) = RedisValue::new(self.redis_type, self.entries) {
+            append("redis", fields(&redis).into());
+        } else if !self.entries.is_empty() {
             append("entries", self.entries.iter().map(|entry| fields(&Entry::new(entry))).collect());
         }
         let mut mark = Map::new();

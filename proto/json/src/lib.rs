@@ -5,6 +5,7 @@
 
 pub mod encoding;
 mod export;
+mod redis;
 mod replies;
 mod update;
 
@@ -16,7 +17,8 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 pub use export::ExportLine;
-pub use replies::{Entry, Key, MapRead, MapWritten, Page, Problem, Read, Written};
+pub use redis::{RedisTypeName, RedisValue};
+pub use replies::{Entry, Key, MapRead, MapWritten, Page, Problem, Read, RedisRead, Written};
 pub use update::Update;
 
 /// The fields of one of this crate's types.

@@ -4,7 +4,7 @@ use driftkv_proto::v1;
 use driftkv_proto::v1::entry::What;
 use serde::Serialize;
 
-use crate::encoding;
+use crate::{RedisValue, encoding};
 
 /// A key in its bucket.
 #[derive(Clone, Debug, Serialize)]
@@ -102,6 +102,20 @@ pub struct MapWritten {
     request_id: String,
 }
 
+/// The result of a read of a key of the Redis API.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RedisRead {
+    #[serde(flatten)]
+    key: Key,
+    /// Null if the key is missing.
+    redis: Option<RedisValue>,
+    achieved: Achieved,
+    /// Null in leaderless clusters.
+    by: Option<Answerer>,
+}
+
 /// A field, which has a value, or a counter, which has a count.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -115,15 +129,15 @@ pub struct Entry {
     name_base64: Option<String>,
     /// The value, if it is text.
     #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<String>,
+    pub(crate) value: Option<String>,
     /// The value in base64, if it is not text.
     #[serde(skip_serializing_if = "Option::is_none")]
-    value_base64: Option<String>,
+    pub(crate) value_base64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     count: Option<i64>,
     /// When it expires, in milliseconds since 1970. Missing: never.
     #[serde(skip_serializing_if = "Option::is_none")]
-    expires_at_ms: Option<u64>,
+    pub(crate) expires_at_ms: Option<u64>,
 }
 
 /// One page of a listing.
@@ -138,22 +152,28 @@ pub struct Page {
     next_page_token: Option<String>,
 }
 
-/// A key of a listing. One that has both a value and a map is listed twice.
+/// A key of a listing. A value, a map and a Redis key of one name are listed apart.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 struct Listed {
     #[serde(flatten)]
     key: Key,
-    /// True for a map, and missing for a value.
+    /// True for a map, and missing otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     is_map: Option<bool>,
+    /// True for a key of the Redis API, and missing otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    is_redis: Option<bool>,
     /// The values of the key, if they were asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     siblings: Option<Vec<Sibling>>,
     /// The entries of the map, if values were asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     entries: Option<Vec<Entry>>,
+    /// What the Redis key holds, if values were asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    redis: Option<RedisValue>,
 }
 
 /// How many nodes had taken part when the answer was decided.
@@ -270,6 +290,14 @@ impl MapWritten {
     }
 }
 
+impl RedisRead {
+    /// The reply to a read of the Redis key `key`.
+    pub fn new(key: Key, reply: &v1::MapReply) -> RedisRead {
+        let redis = RedisValue::new(reply.redis_type(), &reply.entries);
+        RedisRead { key, redis, achieved: achieved(reply.achieved), by: reply.by.as_ref().map(answerer) }
+    }
+}
+
 impl Entry {
     /// One field or counter. A zero byte makes its name or value count as no text.
     pub fn new(entry: &v1::Entry) -> Entry {
@@ -296,11 +324,14 @@ impl Page {
 fn listed(listed: &v1::ListedKey) -> Listed {
     let expiries = listed.expires_at_ms.iter().copied().chain(std::iter::repeat(0));
     let siblings = listed.values.iter().zip(expiries).map(|(value, at_ms)| Sibling::new(value, at_ms));
+    let has_entries = listed.is_map && !listed.entries.is_empty();
     Listed {
         key: Key::new(&listed.bucket, &listed.key),
         is_map: listed.is_map.then_some(true),
+        is_redis: listed.is_redis.then_some(true),
         siblings: (!listed.values.is_empty()).then(|| siblings.collect()),
-        entries: (!listed.entries.is_empty()).then(|| listed.entries.iter().map(Entry::new).collect()),
+        entries: has_entries.then(|| listed.entries.iter().map(Entry::new).collect()),
+        redis: RedisValue::new(listed.redis_type(), &listed.entries),
     }
 }
 

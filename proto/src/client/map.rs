@@ -94,6 +94,7 @@ impl MapUpdate {
             is_retry: options.is_retry,
             options: options.wire(0),
             ttl_ms,
+            redis: None,
         })
     }
 }
@@ -137,21 +138,34 @@ impl Client {
     ) -> Result<MapReply, KvError> {
         let options = options.identified();
         let update = update.request(bucket, key.into(), &options, self.ttl_ms)?;
+        self.send_update(update, &options).await
+    }
+
+    pub(super) async fn send_update(&self, update: UpdateRequest, options: &PutOptions) -> Result<MapReply, KvError> {
         check_size(&update)?;
         let call = |mut kv: KvAs, Attempt { is_retry, timeout_ms }| {
             let request = self.request(UpdateRequest { is_retry, options: options.wire(timeout_ms), ..update.clone() });
             async move { kv.update(request).await.map_err(explain_unary) }
         };
-        self.attempts(self.writing(&options), call).await
+        self.attempts(self.writing(options), call).await
     }
 
     /// Returns the fields and counters of a map, in the order of their names. A map that does not
     /// exist has none.
     pub async fn get_map(&self, bucket: &str, key: impl Into<Bytes>, options: GetOptions) -> Result<MapReply, KvError> {
-        let key = key.into();
+        self.get_entries(bucket, key.into(), false, options).await
+    }
+
+    pub(super) async fn get_entries(
+        &self,
+        bucket: &str,
+        key: Bytes,
+        is_redis: bool,
+        options: GetOptions,
+    ) -> Result<MapReply, KvError> {
         check_size(&options.request(bucket, key.clone(), 0))?;
         let call = |mut kv: KvAs, attempt: Attempt| {
-            let get = options.request(bucket, key.clone(), attempt.timeout_ms);
+            let get = GetRequest { is_redis, ..options.request(bucket, key.clone(), attempt.timeout_ms) };
             let request =
                 self.request(GetRequest { reply_bytes_max: self.reply_bytes_max, max_age_ms: self.max_age_ms, ..get });
             async move { kv.get_map(request).await.map_err(explain_unary) }

@@ -116,6 +116,9 @@ pub struct ListRequest {
     /// would have to leave out, so that an old program cannot take half of the data for all of it.
     #[prost(bool, tag = "10")]
     pub with_maps: bool,
+    /// The same for the keys of the Redis API.
+    #[prost(bool, tag = "11")]
+    pub with_redis: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListReply {
@@ -141,9 +144,15 @@ pub struct ListedKey {
     /// a key that has a map and a value is listed twice
     #[prost(bool, tag = "5")]
     pub is_map: bool,
-    /// of a map, if values were asked for
+    /// of a map or a Redis key, if values were asked for
     #[prost(message, repeated, tag = "6")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
+    /// a Redis key is apart from the value and the map of the same key
+    #[prost(bool, tag = "7")]
+    pub is_redis: bool,
+    /// of a Redis key, if values were asked for
+    #[prost(enumeration = "RedisType", tag = "8")]
+    pub redis_type: i32,
 }
 /// The quorums and the time limit of one request. Zero and absent mean the default of the bucket, or of the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -175,6 +184,9 @@ pub struct GetRequest {
     /// TOO_OLD. 0: no limit.
     #[prost(uint32, tag = "6")]
     pub max_age_ms: u32,
+    /// GetMap reads the key of the Redis API instead of the map. Other calls refuse this.
+    #[prost(bool, tag = "7")]
+    pub is_redis: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Sibling {
@@ -352,6 +364,25 @@ pub struct UpdateRequest {
     /// keeps its expiry. Missing: the default of the bucket, or of the cluster. 0: for ever.
     #[prost(uint64, optional, tag = "8")]
     pub ttl_ms: ::core::option::Option<u64>,
+    /// Writes the key of the Redis API instead of the map. `changes`, `clear` and `ttl_ms` must be empty then.
+    #[prost(message, optional, tag = "9")]
+    pub redis: ::core::option::Option<RedisImport>,
+}
+/// A whole key of the Redis API, from an export. It may have eight times the limits of a map.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RedisImport {
+    /// UNSPECIFIED, without entries, deletes the key
+    #[prost(enumeration = "RedisType", tag = "1")]
+    pub r#type: i32,
+    /// their own expiries do not count
+    #[prost(message, repeated, tag = "2")]
+    pub entries: ::prost::alloc::vec::Vec<Entry>,
+    /// in milliseconds since 1970; 0: never
+    #[prost(uint64, tag = "3")]
+    pub expires_at_ms: u64,
+    /// otherwise a key that exists stays as it is
+    #[prost(bool, tag = "4")]
+    pub overwrites: bool,
 }
 /// What an update does to one name. A set is a map of empty fields, and a lone counter has the empty name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -442,6 +473,12 @@ pub struct MapReply {
     /// as in GetReply
     #[prost(fixed64, repeated, tag = "7")]
     pub nodes: ::prost::alloc::vec::Vec<u64>,
+    /// of a Redis key that was read
+    #[prost(enumeration = "RedisType", tag = "8")]
+    pub redis_type: i32,
+    /// a RedisImport has left a key as it was
+    #[prost(bool, tag = "9")]
+    pub was_kept: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionRequest {
@@ -514,6 +551,42 @@ pub struct Error {
     pub primaries: u32,
     #[prost(uint32, tag = "7")]
     pub fallbacks: u32,
+}
+/// What a key of the Redis API holds. Its entries are all values, and have the expiry of the key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RedisType {
+    /// the key is missing
+    Unspecified = 0,
+    /// one entry with the empty name
+    String = 1,
+    Hash = 2,
+    /// the names are the members, and the values are empty
+    Set = 3,
+}
+impl RedisType {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REDIS_TYPE_UNSPECIFIED",
+            Self::String => "REDIS_TYPE_STRING",
+            Self::Hash => "REDIS_TYPE_HASH",
+            Self::Set => "REDIS_TYPE_SET",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REDIS_TYPE_UNSPECIFIED" => Some(Self::Unspecified),
+            "REDIS_TYPE_STRING" => Some(Self::String),
+            "REDIS_TYPE_HASH" => Some(Self::Hash),
+            "REDIS_TYPE_SET" => Some(Self::Set),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1567,6 +1640,17 @@ pub mod kv_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScriptRequest {
+    /// 20 bytes; empty: forget all scripts
+    #[prost(bytes = "bytes", tag = "1")]
+    pub sha1: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScriptReply {
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub text: ::core::option::Option<::prost::bytes::Bytes>,
+}
 /// The first frame in either direction of a stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Handshake {
@@ -1648,7 +1732,7 @@ pub struct Envelope {
     pub nonce: u64,
     #[prost(
         oneof = "envelope::Message",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41"
     )]
     pub message: ::core::option::Option<envelope::Message>,
 }
@@ -1718,7 +1802,20 @@ pub mod envelope {
         Reap(super::Reap),
         #[prost(message, tag = "40")]
         Notify(super::Notify),
+        #[prost(message, tag = "41")]
+        Handover(super::Handover),
     }
+}
+/// Asks a member to finish the Redis transactions that it should no longer run, or says that it has.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Handover {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(bool, tag = "2")]
+    pub is_answer: bool,
+    /// the node that asks takes no more transactions
+    #[prost(bool, tag = "3")]
+    pub is_stopping: bool,
 }
 /// The marks of the sender's last boots, at most 16, the running one last.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1914,6 +2011,10 @@ pub struct ListFilter {
     /// the hash will do for a large state that shows something for ever
     #[prost(bool, tag = "5")]
     pub takes_stubs: bool,
+    #[prost(bool, tag = "6")]
+    pub omits_redis: bool,
+    #[prost(bool, tag = "7")]
+    pub only_redis: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CopyGive {
@@ -2429,6 +2530,25 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("driftkv.v1.Peer", "Background"));
             self.inner.streaming(req, path, codec).await
         }
+        /// Finds a script that a Redis client has loaded at this node, or forgets them all.
+        pub async fn script(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScriptRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScriptReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Peer/Script");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Peer", "Script"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2467,6 +2587,11 @@ pub mod peer_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
         ) -> std::result::Result<tonic::Response<Self::BackgroundStream>, tonic::Status>;
+        /// Finds a script that a Redis client has loaded at this node, or forgets them all.
+        async fn script(
+            &self,
+            request: tonic::Request<super::ScriptRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScriptReply>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct PeerServer<T> {
@@ -2628,6 +2753,49 @@ pub mod peer_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Peer/Script" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScriptSvc<T: Peer>(pub Arc<T>);
+                    impl<T: Peer> tonic::server::UnaryService<super::ScriptRequest>
+                    for ScriptSvc<T> {
+                        type Response = super::ScriptReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScriptRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::script(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScriptSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
@@ -3075,6 +3243,19 @@ pub struct StatusReply {
     /// missing: the node runs a release before 0.4.0
     #[prost(message, optional, tag = "40")]
     pub clients: ::core::option::Option<ClientStatus>,
+    #[prost(message, repeated, tag = "41")]
+    pub redis_refusals: ::prost::alloc::vec::Vec<RedisRefusals>,
+}
+/// The commands that the Redis API of a node has refused since its start, because a database does not allow them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RedisRefusals {
+    #[prost(uint32, tag = "1")]
+    pub database: u32,
+    /// such as "Counters"
+    #[prost(string, tag = "2")]
+    pub allowance: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
 }
 /// How much of a quota the cluster uses, if the rest of the ring is like the partitions of this node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3435,6 +3616,9 @@ pub struct InspectRequest {
     /// the map of this key is meant, which is apart from its value
     #[prost(bool, tag = "3")]
     pub is_map: bool,
+    /// the key of the Redis API is meant, which is apart from both
+    #[prost(bool, tag = "4")]
+    pub is_redis: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InspectReply {
@@ -3472,6 +3656,9 @@ pub struct HeldState {
     /// a list, or the value of an entry, is longer than shown
     #[prost(bool, tag = "5")]
     pub is_cut: bool,
+    /// of a Redis key, whose `entries` are what a read of this state shows
+    #[prost(enumeration = "RedisType", tag = "6")]
+    pub redis_type: i32,
 }
 /// Names one write of a key. Its writer is a node in one epoch. A node begins a new epoch when its own history of the
 /// key may have a gap, for example after a restart.
@@ -3496,7 +3683,7 @@ pub struct HeldWrite {
     pub dot: ::core::option::Option<Dot>,
     /// "value" or "tombstone". In a map: "field", "tally" (all that its writer added to a counter), "baseline" (how much
     /// of a tally a remove saw), "doubt" (what a retry added), "receipt" (an update that left nothing else), or "map"
-    /// (a whole map, as a leader writes it).
+    /// (a whole map, as a leader writes it). A Redis key has the same kinds, and "expiry" (until when its items show).
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     /// of the field or counter
@@ -3583,6 +3770,8 @@ pub struct KeyName {
     pub key: ::prost::bytes::Bytes,
     #[prost(bool, tag = "3")]
     pub is_map: bool,
+    #[prost(bool, tag = "4")]
+    pub is_redis: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GiveUpRequest {

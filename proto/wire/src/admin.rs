@@ -345,6 +345,7 @@ pub fn damage_reply(keys: Vec<DamagedKey>, count: u64) -> v1::DamageReply {
         bucket: String::from_utf8_lossy(&key.bucket_name()).into_owned(),
         key: key.key().clone(),
         is_map: key.is_map(),
+        is_redis: key.is_redis(),
     };
     let key = |DamagedKey { position, key, is_lost, waits_for }| v1::DamagedKey {
         position,

@@ -8,6 +8,7 @@ use driftkv_core::config::{ClusterConfig, Mode};
 use driftkv_core::effect::{Achieved, Answerer, Failure, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::map::{Content, Entry};
+use driftkv_core::redis::{Frame, Outcome, Snapshot, Type, Value};
 use driftkv_proto::REPLY_BYTES_MAX;
 use driftkv_proto::v1::{self, ErrorCode};
 use prost::Message;
@@ -89,8 +90,42 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum, layout_ve
             was_applied,
             request_id: request.map(request_id_bytes).unwrap_or_default(),
             layout_version,
+            ..v1::MapReply::default()
         }),
+        Reply::Redis { outcome, achieved, by } => of_redis(
+            outcome,
+            v1::MapReply {
+                achieved: Some(achieved_to_wire(&achieved, quorum)),
+                nodes: nodes(&achieved),
+                by: by.map(|by| answerer(*by)),
+                request_id: request.map(request_id_bytes).unwrap_or_default(),
+                layout_version,
+                ..v1::MapReply::default()
+            },
+        ),
     }
+}
+
+/// Completes the reply to a read or an import of a Redis key.
+fn of_redis(outcome: Outcome, reply: v1::MapReply) -> Wire {
+    match outcome {
+        Outcome::Read(Snapshot { value, .. }) => {
+            let entries = value.iter().flat_map(Value::entries).map(entry).collect();
+            Wire::Map(v1::MapReply { entries, redis_type: redis_type(value.map(|value| value.kind)), ..reply })
+        }
+        Outcome::Ran(replies) => Wire::Map(v1::MapReply { was_kept: replies == [Frame::Integer(0)], ..reply }),
+        Outcome::AppliedBefore => Wire::Map(v1::MapReply { was_applied: true, ..reply }),
+        Outcome::Aborted => Wire::Error(error(&Failure::Conflict)),
+    }
+}
+
+pub(super) fn redis_type(kind: Option<Type>) -> i32 {
+    i32::from(match kind {
+        None => v1::RedisType::Unspecified,
+        Some(Type::String) => v1::RedisType::String,
+        Some(Type::Hash) => v1::RedisType::Hash,
+        Some(Type::Set) => v1::RedisType::Set,
+    })
 }
 
 pub(super) fn entry(Entry { name, content, expires_ms }: Entry) -> v1::Entry {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Request, Watch};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::map::{Change, Content, Edit, Update};
+use driftkv_core::redis::{Step, Transaction, Type, Value};
 use driftkv_proto::v1::change::What;
 use driftkv_proto::v1::session_request::Request as SessionRequest;
 use driftkv_proto::{BUCKET_DEFAULT, REQUEST_ID_BYTES, v1};
@@ -42,6 +43,9 @@ impl From<Invalid> for Failure {
 
 /// Reads a get request.
 pub fn get(get: v1::GetRequest) -> Result<Get, Invalid> {
+    if get.is_redis {
+        return Err(Invalid::new("is_redis", "only GetMap reads a Redis key"));
+    }
     let mode = v1::ReadMode::try_from(get.mode);
     let mode = mode.map_err(|_| unknown("mode", get.mode, "READ_MODE_EVENTUAL (0) to READ_MODE_LINEARIZABLE (2)"))?;
     let options = get.options.unwrap_or_default();
@@ -111,6 +115,21 @@ pub fn delete(delete: v1::DeleteRequest) -> Result<Put, Invalid> {
 /// becomes a fresh random one.
 pub fn update(update: v1::UpdateRequest) -> Result<Put, Invalid> {
     let options = update.options.unwrap_or_default();
+    if let Some(import) = update.redis {
+        if update.clear || !update.changes.is_empty() || update.ttl_ms.is_some() {
+            return Err(Invalid::new("redis", "changes, clear and ttl_ms must be empty together with it"));
+        }
+        let (key, request) =
+            (Key::redis(&bucket(update.bucket), update.key), identity(&update.request_id, update.is_retry)?);
+        let put = Put::of_transaction(key, &Transaction::of(restore(import)?), request);
+        return Ok(Put {
+            is_retry: update.is_retry,
+            r: options.r,
+            w: options.w,
+            timeout_ms: options.timeout_ms,
+            ..put
+        });
+    }
     let changes = match (update.clear, update.changes.is_empty()) {
         (true, true) => Update::Clear,
         (true, false) => return Err(Invalid::new("changes", "it must be empty together with clear")),
@@ -132,16 +151,17 @@ pub fn update(update: v1::UpdateRequest) -> Result<Put, Invalid> {
     })
 }
 
-/// Reads the request for a map, which is a get of its key.
+/// Reads the request for a map or a Redis key, which is a get of its key.
 pub fn get_map(request: v1::GetRequest) -> Result<Get, Invalid> {
-    let get = get(request)?;
-    Ok(Get { key: Key::map(get.key.bucket().clone(), get.key.key().clone()), ..get })
+    let (is_redis, get) = (request.is_redis, get(v1::GetRequest { is_redis: false, ..request })?);
+    let (bucket, key) = (get.key.bucket().clone(), get.key.key().clone());
+    Ok(Get { key: if is_redis { Key::redis(&bucket, key) } else { Key::map(bucket, key) }, ..get })
 }
 
 /// Reads a watch of a value or a map. It lasts long, so it keeps no part of the message alive.
 pub fn watch(watch: v1::WatchRequest) -> Result<Watch, Invalid> {
     let request = watch.get.ok_or_else(|| Invalid::new("get", "it is missing; it names the bucket and the key"))?;
-    let get = if watch.is_map { get_map(request)? } else { get(request)? };
+    let get = if watch.is_map && !request.is_redis { get_map(request)? } else { get(request)? };
     let wait_ms = if watch.wait_ms == 0 { WAIT_MS_DEFAULT } else { watch.wait_ms };
     let since = if watch.since.len() > SINCE_BYTES_MAX { Bytes::new() } else { Bytes::copy_from_slice(&watch.since) };
     Ok(Watch { get: Get { key: get.key.detached(), ..get }, since, wait_ms })
@@ -188,6 +208,33 @@ fn change((index, v1::Change { name, what }): (usize, v1::Change)) -> Result<Cha
         }
     };
     Ok(Change { name, edit })
+}
+
+fn restore(v1::RedisImport { r#type, entries, expires_at_ms, overwrites }: v1::RedisImport) -> Result<Step, Invalid> {
+    let kind = match v1::RedisType::try_from(r#type) {
+        Ok(v1::RedisType::Unspecified) if entries.is_empty() => return Ok(Step::Restore { value: None, overwrites }),
+        Ok(v1::RedisType::String) => Type::String,
+        Ok(v1::RedisType::Hash) => Type::Hash,
+        Ok(v1::RedisType::Set) => Type::Set,
+        _ => {
+            return Err(unknown(
+                "redis.type",
+                r#type,
+                "REDIS_TYPE_STRING (1) to REDIS_TYPE_SET (3), or 0 without entries",
+            ));
+        }
+    };
+    let (count, field) = (entries.len(), |entry: v1::Entry| match entry.what {
+        Some(v1::entry::What::Value(value)) => Some((entry.name, value)),
+        _ => None,
+    });
+    let expires_ms = (expires_at_ms > 0).then_some(expires_at_ms.min(i64::MAX.cast_unsigned()));
+    let value = Value { kind, fields: entries.into_iter().filter_map(field).collect(), expires_ms };
+    if value.fields.len() < count || !value.is_valid() {
+        let why = "each needs a name of its own and a value; a string has one with the empty name, and a set has empty values";
+        return Err(Invalid::new("redis.entries", why));
+    }
+    Ok(Step::Restore { value: Some(value), overwrites })
 }
 
 fn intent(number: i32) -> Result<Intent, Invalid> {

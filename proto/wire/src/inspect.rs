@@ -28,7 +28,12 @@ pub fn key(request: v1::InspectRequest) -> Result<Key, String> {
         return Err(format!("key: the bucket or the key has {length} bytes; allowed are {KEY_BYTES_CEILING}"));
     }
     let bucket = client::bucket(request.bucket);
-    Ok(if request.is_map { Key::map(bucket, request.key) } else { Key::new(bucket, request.key) })
+    match (request.is_map, request.is_redis) {
+        (true, true) => Err("is_redis: it must be false together with is_map".to_owned()),
+        (true, false) => Ok(Key::map(bucket, request.key)),
+        (false, true) => Ok(Key::redis(&bucket, request.key)),
+        (false, false) => Ok(Key::new(bucket, request.key)),
+    }
 }
 
 /// The answer. Large hints after the first few come without their lists.
@@ -41,12 +46,13 @@ pub fn reply(Inspected { is_owner, record, hints }: Inspected) -> v1::InspectRep
     v1::InspectReply { is_owner, record: record.map(|held| state(held, ELEMENTS_MAX)), hints: hints.collect() }
 }
 
-fn state(Held { hash, vector, writes, entries }: Held, elements_max: usize) -> v1::HeldState {
+fn state(Held { hash, vector, writes, entries, redis_type }: Held, elements_max: usize) -> v1::HeldState {
     let is_long = |entry: &Entry| {
         entry.name.len() > BYTES_MAX || matches!(&entry.content, Content::Value(value) if value.len() > BYTES_MAX)
     };
     v1::HeldState {
         hash,
+        redis_type: answer::redis_type(redis_type),
         is_cut: vector.len().max(writes.len()).max(entries.len()) > elements_max || entries.iter().any(is_long),
         vector: vector.into_iter().take(elements_max).map(dot).collect(),
         writes: writes.into_iter().take(elements_max).map(write).collect(),
@@ -61,6 +67,7 @@ fn dot(Stamp { dot, term }: Stamp) -> v1::Dot {
 
 fn write(Write { stamp, payload, is_expired, is_hidden }: Write) -> v1::HeldWrite {
     let (kind, amount) = match payload.item().map(|item| item.part) {
+        Some(Part::Expiry(_)) => ("expiry", 0),
         _ if payload.value.is_none() => ("tombstone", 0),
         None => ("value", 0),
         Some(Part::Field { .. }) => ("field", 0),
@@ -117,6 +124,7 @@ mod tests {
         let payload = Payload { request: RequestId(1), value: Some(long.clone()), expires_ms: Some(u64::MAX), kind };
         let held = Held {
             hash: 1,
+            redis_type: None,
             vector: vec![stamp; 300],
             writes: vec![Write { stamp, payload, is_expired: true, is_hidden: true }; 300],
             entries: vec![Entry { name: long.clone(), content: Content::Value(long), expires_ms: None }; 300],

@@ -21,6 +21,7 @@ use bytes::Bytes;
 use driftkv_core::chain::Ballot;
 use driftkv_core::config::KEY_BYTES_CEILING;
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
+use driftkv_core::message::Handover;
 use driftkv_core::message::{BootMark, Envelope, Fetch, FetchReply, LeadTell, Message, Purpose, Refusal, Replicate};
 use driftkv_core::time::Time;
 use driftkv_proto::v1;
@@ -147,6 +148,7 @@ fn message_to_wire(message: Message) -> Wire {
             is_damaged: reason == Refusal::Damaged,
         }),
         Message::Notify(key) => Wire::Notify(v1::Notify { bucket: key.bucket().clone(), key: key.key().clone() }),
+        Message::Handover(note) => Wire::Handover(handover_to_wire(note)),
         Message::TreeRoot { partition, round, root } => {
             Wire::TreeRoot(v1::TreeRoot { partition: partition.0, round, root })
         }
@@ -231,6 +233,8 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
         Wire::FetchRefused(m) if m.is_damaged => Message::FetchRefused { op: m.op, reason: Refusal::Damaged },
         Wire::FetchRefused(m) => Message::FetchRefused { op: m.op, reason: refusal(m.reason)? },
         Wire::Notify(m) => Message::Notify(key(m.bucket, m.key)?),
+        Wire::Handover(m) if m.is_answer => Message::Handover(Handover::Done { op: m.op }),
+        Wire::Handover(m) => Message::Handover(Handover::Ask { op: m.op, is_stopping: m.is_stopping }),
         Wire::TreeRoot(m) => Message::TreeRoot { partition: PartitionId(m.partition), round: m.round, root: m.root },
         Wire::TreeSame(m) => Message::TreeSame { partition: PartitionId(m.partition), round: m.round },
         Wire::TreeBranches(m) => {
@@ -334,10 +338,17 @@ fn fetch_from_wire(m: v1::Fetch) -> Result<Fetch, Malformed> {
     })
 }
 
+fn handover_to_wire(note: Handover) -> v1::Handover {
+    match note {
+        Handover::Ask { op, is_stopping } => v1::Handover { op, is_answer: false, is_stopping },
+        Handover::Done { op } => v1::Handover { op, is_answer: true, is_stopping: false },
+    }
+}
+
 /// A key from a peer. It is refused if it is longer than any key that a client may write.
 fn key(bucket: Bytes, key: Bytes) -> Result<Key, Malformed> {
     let (key, bytes_max) = (Key::new(bucket, key), KEY_BYTES_CEILING as usize);
-    if key.bucket().len() > bytes_max + usize::from(key.is_map()) || key.key().len() > bytes_max {
+    if key.bucket().len() > bytes_max + usize::from(key.has_items()) || key.key().len() > bytes_max {
         return Err(Malformed("a bucket or a key is longer than the limit"));
     }
     Ok(key)

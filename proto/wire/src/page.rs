@@ -30,6 +30,7 @@ pub struct Page {
     next: Option<List>,
     with_values: bool,
     with_maps: bool,
+    with_redis: bool,
     limit: usize,
     /// What the client takes; 0 is no limit.
     reply_bytes_max: u32,
@@ -55,6 +56,7 @@ impl Page {
             prefix,
             reply_bytes_max,
             with_maps,
+            with_redis,
         } = request;
         let invalid = |field, why: String| Err(Invalid { field, why });
         if limit > LIMIT_MAX {
@@ -73,12 +75,14 @@ impl Page {
         let bytes_max = if reply_bytes_max == 0 { BYTES_MAX } else { BYTES_MAX.min(reply_bytes_max as usize) };
         let bucket = (!all_buckets).then(|| client::bucket(bucket));
         let r = if r > 0 { r } else { bucket.as_ref().and_then(|name| buckets.get(name)?.read_quorum).unwrap_or(0) };
-        // A listing with values must meet the maps that it would leave out.
-        let filter = Filter { bucket, prefix, omits_values: !with_values, omits_maps: !with_maps && !with_values };
+        // A listing with values must meet the maps and Redis keys that it would leave out.
+        let (omits_maps, omits_redis) = (!with_maps && !with_values, !with_redis && !with_values);
+        let filter = Filter { bucket, prefix, omits_values: !with_values, omits_maps, omits_redis, only_redis: false };
         Ok(Page {
             next: Some(List { from, r, is_local: this_node_only, filter }),
             with_values,
             with_maps,
+            with_redis,
             limit: if limit == 0 { LIMIT_DEFAULT } else { limit } as usize,
             reply_bytes_max,
             keys: Vec::new(),
@@ -93,7 +97,7 @@ impl Page {
     }
 
     /// Takes as much of a step as fits, but at least one key for the page.
-    /// Errors: the listing has values, and would have to leave out a map.
+    /// Errors: the listing has values, and would have to leave out a map or a Redis key.
     pub fn add(&mut self, Listed { keys, mut next }: Listed) -> Result<(), Invalid> {
         let Some(step) = self.next.take() else { return Ok(()) };
         for (key, shown) in keys {
@@ -114,14 +118,16 @@ impl Page {
     }
 
     fn check(&self, key: &Key) -> Result<(), Invalid> {
-        if self.with_maps || !key.is_map() {
-            return Ok(());
-        }
+        let (field, kind) = match key {
+            _ if key.is_map() && !self.with_maps => ("with_maps", "maps"),
+            _ if key.is_redis() && !self.with_redis => ("with_redis", "Redis keys"),
+            _ => return Ok(()),
+        };
         let why = format!(
-            "the bucket {:?} has maps, which this listing would leave out; set it, or use a newer driftkv",
+            "the bucket {:?} has {kind}, which this listing would leave out; set it, or use a newer driftkv",
             String::from_utf8_lossy(&key.bucket_name())
         );
-        Err(Invalid { field: "with_maps", why })
+        Err(Invalid { field, why })
     }
 
     /// The reply.
@@ -139,10 +145,12 @@ impl Page {
 
 /// The wire form of a key. `shown`: what it holds, if values were asked for.
 pub fn listed(key: &Key, shown: Option<Shown>) -> v1::ListedKey {
+    let kind = if let Some(Shown::Redis(Some(value))) = &shown { Some(value.kind) } else { None };
     let (values, entries) = match shown {
+        Some(Shown::Redis(Some(value))) => (Vec::new(), value.entries()),
         Some(Shown::Values(values)) => (values, Vec::new()),
         Some(Shown::Entries(entries)) => (Vec::new(), entries),
-        None => (Vec::new(), Vec::new()),
+        Some(Shown::Redis(None)) | None => (Vec::new(), Vec::new()),
     };
     let expires = values.iter().any(|payload| payload.expires_ms.is_some());
     // Copies keep a few wanted bytes from holding on to the buffers of whole steps.
@@ -152,6 +160,8 @@ pub fn listed(key: &Key, shown: Option<Shown>) -> v1::ListedKey {
         values: values.iter().filter_map(|payload| payload.value.as_deref()).map(Bytes::copy_from_slice).collect(),
         expires_at_ms: values.iter().filter(|_| expires).map(|payload| payload.expires_ms.unwrap_or(0)).collect(),
         is_map: key.is_map(),
+        is_redis: key.is_redis(),
+        redis_type: answer::redis_type(kind),
         entries: entries.iter().map(copy).map(answer::entry).collect(),
     }
 }

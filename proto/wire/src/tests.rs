@@ -158,12 +158,20 @@ fn reap() -> impl Strategy<Value = Message> {
 
 fn listing() -> impl Strategy<Value = Message> {
     use proptest::{collection, option};
-    let ask = (any::<(u64, u32)>(), partition(), bytes(), option::of(bytes()), bytes(), any::<[bool; 3]>());
-    let ask =
-        ask.prop_map(|((op, bytes_max), partition, from, bucket, prefix, [omits_values, omits_maps, takes_stubs])| {
-            let filter = Filter { bucket, prefix, omits_values, omits_maps };
+    let ask = (any::<(u64, u32)>(), partition(), bytes(), option::of(bytes()), bytes(), any::<[bool; 5]>());
+    let ask = ask.prop_map(
+        |(
+            (op, bytes_max),
+            partition,
+            from,
+            bucket,
+            prefix,
+            [omits_values, omits_maps, omits_redis, only_redis, takes_stubs],
+        )| {
+            let filter = Filter { bucket, prefix, omits_values, omits_maps, omits_redis, only_redis };
             Move::ListAsk(Box::new(ListAsk { op, partition, from, bytes_max, filter, takes_stubs }))
-        });
+        },
+    );
     let state = (bytes(), any::<u64>(), bytes()).prop_map(|(key, hash, state)| ListedState { key, hash, state });
     let end = option::of(any::<[u8; 16]>().prop_map(|end| Bytes::copy_from_slice(&end)));
     let part = (collection::vec(state, 0..4), end).prop_map(|(states, end)| ListPart { states, end });
@@ -183,8 +191,14 @@ fn healing() -> impl Strategy<Value = Message> {
     prop_oneof![ask, give].prop_map(Message::Move)
 }
 
+fn handover() -> impl Strategy<Value = Message> {
+    use driftkv_core::message::Handover::{Ask, Done};
+    any::<(u64, Option<bool>)>()
+        .prop_map(|(op, stops)| Message::Handover(stops.map_or(Done { op }, |is_stopping| Ask { op, is_stopping })))
+}
+
 fn envelope() -> impl Strategy<Value = Envelope> {
-    let message = prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree(), 2 => reap(), 2 => listing(), 1 => healing(), 1 => key().prop_map(Message::Notify)];
+    let message = prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree(), 2 => reap(), 2 => listing(), 1 => healing(), 1 => key().prop_map(Message::Notify), 1 => handover()];
     let trace = proptest::option::of((1..u128::MAX, 1..u64::MAX).prop_map(|(id, span)| Box::new(Trace { id, span })));
     let envelope = (any::<u64>(), any::<(u32, u64)>(), any::<u64>(), trace, 1..u64::MAX, mark(), message);
     envelope.prop_map(|(layout_version, (boot, nonce), synced, trace, row, stamp, message)| Envelope {

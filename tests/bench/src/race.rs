@@ -9,6 +9,7 @@
 //! - `flat`: what more keys and more nodes cost.
 //! - `starts`: how long a start takes, and what it reads.
 //! - `export`: how an export delays puts.
+//! - `redis`: the Redis API beside Valkey.
 //! - `table`: the results.
 //!
 //! `bin/race.rs` runs them in order.
@@ -21,6 +22,7 @@ pub mod flat;
 pub mod laps;
 pub mod lone;
 pub mod processes;
+pub mod redis;
 pub mod routes;
 pub mod starts;
 pub mod store;

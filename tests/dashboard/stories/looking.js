@@ -1,6 +1,8 @@
 // What one sees on any cluster: the ring, a key, and the answers to requests.
 
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 
 import { bytesIn, commandIn, shows, textOf } from "../support/board.js";
 import { allHold, assertRounded, showsInspection, showsPlace, showsStatus } from "../support/compare.js";
@@ -102,6 +104,30 @@ export async function changeMapsAndCounters(scene) {
   await holds("visits", "-4");
   await board.request("Get");
   assert.equal(await textOf(entries), "count -4");
+}
+
+/** @param {Scene} scene */
+export async function lookAtRedisKeys(scene) {
+  const { board, cluster } = scene;
+  const lines = [
+    { key: "session", redis: { type: "hash", entries: [{ name: "user", value: "ada" }], expiresAtMs: 4118083200000 } },
+    { key: "hits", redis: { type: "string", value: "42" } },
+    { key: "tags", redis: { type: "set", entries: [{ name: "new" }] } },
+  ];
+  writeFileSync(join(cluster.folder, "redis.jsonl"), lines.map((line) => JSON.stringify(line)).join("\n"));
+  await cluster.driftkv("import", "--file=redis.jsonl");
+
+  const isLed = (await cluster.json("status")).nodes[0].leadership != null;
+  const missing = { radio: "Redis", Key: "missing", ...(isLed && { "Reads are": "linearizable" }) };
+  assert.match(await board.request("Get", missing), /No key/);
+  assert.match(await board.request("Get", { Key: "tags" }), /A set.*member\snew/s);
+  assert.match(await board.request("Get", { Key: "hits" }), /A string.*42.*It never expires/s);
+  assert.match(await cluster.paste(await commandIn(board.answer)), /^42/);
+  assert.match(await board.request("Get", { Key: "session" }), /A hash.*user\sada.*It expires .*2100/s);
+  await showsInspection(scene, ["session", "--redis"], ({ agreement, replicas: [{ record }] }) => {
+    assert.deepEqual([agreement, record?.redisType], ["agree", "hash"]);
+  });
+  assert.equal(await board.button("Delete").count(), 0);
 }
 
 /**

@@ -85,7 +85,7 @@ export function showsInspection({ board, cluster }, words, demand) {
     /** @type {Inspection} */
     const inspection = await cluster.json("inspect", ...words);
     demand?.(inspection);
-    const state = (/** @type {Held | null} */ held) => held && expected(held, inspection.isMap);
+    const state = (/** @type {Held | null} */ held) => held && expected(held, inspection.isMap || inspection.isRedis);
     const cards = inspection.replicas.map(({ node, role, differs, outcome, record, lacks, hints }) => ({
       name: `${node}, ${role === "primary" ? "owner" : role}`,
       differs,
@@ -150,9 +150,9 @@ export function assertRounded(shown, exact) {
 
 /**
  * @param {Held} held
- * @param {boolean} isMap
+ * @param {boolean} hasEntries
  */
-function expected({ writes, vector, entries }, isMap) {
+function expected({ writes, vector, entries }, hasEntries) {
   return {
     writes: writes.map(({ dot, kind, name, value, valueBase64 }) => ({
       dot,
@@ -160,6 +160,6 @@ function expected({ writes, vector, entries }, isMap) {
       isTombstone: kind === "tombstone",
     })),
     vector,
-    entries: isMap ? entries.map(({ count, value }) => `${count ?? value}`) : [],
+    entries: hasEntries ? entries.map(({ count, value }) => `${count ?? value}`) : [],
   };
 }

@@ -28,6 +28,7 @@ pub use crate::ports::free_address;
 /// The deadline of every wait.
 pub const SOON: Duration = Duration::from_secs(30);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const REDIS_DATABASE: &str = "--redis-database";
 
 /// What the nodes are started with.
 #[derive(Clone, Debug)]
@@ -88,6 +89,11 @@ impl Shape {
     pub fn with(mut self, flag: &str, value: &str) -> Shape {
         self.flags.extend([flag.to_owned(), value.to_owned()]);
         self
+    }
+
+    /// The same shape with these databases of the Redis API, each as `--redis-database` takes it.
+    pub fn with_redis(self, databases: &[&str]) -> Shape {
+        databases.iter().fold(self, |shape, database| shape.with(REDIS_DATABASE, database))
     }
 
     /// The same shape with one more variable in the environment.
@@ -206,6 +212,11 @@ impl Cluster {
     /// A client that knows one node only.
     pub fn client_of(&self, node: usize) -> Client {
         self.shape.connector.client([self.nodes[node].client.to_string()]).expect("an address")
+    }
+
+    /// The `host:port` of a node's Redis API. It listens there while it serves, if it has a database.
+    pub fn redis_address(&self, node: usize) -> String {
+        self.nodes[node].redis.to_string()
     }
 
     /// Waits until no node holds a hint for another.

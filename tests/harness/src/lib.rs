@@ -8,6 +8,7 @@
 //! - `skip` reports a test that lacks what it needs.
 //! - `page` reads a node's metrics.
 //! - `http` calls the HTTP API.
+//! - `resp` calls the Redis API.
 //! - `dashboard` calls the server of a dashboard.
 //! - `proxy` plants bugs in front of honest nodes.
 //! - `processors` keeps the load away from the nodes' processors.
@@ -34,6 +35,7 @@ pub mod ports;
 pub mod processors;
 pub mod proxy;
 pub mod reaping;
+pub mod resp;
 pub mod segments;
 pub mod skip;
 pub mod small_disk;

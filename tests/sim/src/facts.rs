@@ -308,7 +308,7 @@ impl Facts {
         match sent.put.intent {
             Intent::WithContext => covers(&sent.context, dot) && sent.seen.contains(&other),
             Intent::OverwriteAll => self.mints_of(key, request).any(|(_, m)| hides(&m.after, dot)),
-            Intent::AddSibling | Intent::Import | Intent::CreateOnly | Intent::Update => false,
+            Intent::AddSibling | Intent::Import | Intent::CreateOnly | Intent::Update | Intent::Transaction => false,
         }
     }
 

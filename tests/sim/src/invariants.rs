@@ -36,6 +36,7 @@ mod one_dot_one_value;
 mod one_request_one_write;
 mod reaping_keeps_the_rules;
 mod records_stay_small;
+pub mod redis;
 mod refusals_are_true;
 mod retries_are_recognised;
 mod states_only_grow;
@@ -43,6 +44,7 @@ mod unseen_siblings_stay;
 pub mod values;
 pub mod watches;
 pub use names::Invariant;
+use redis::RedisKeys;
 use values::{Broken, Values};
 
 /// A violation of an invariant.
@@ -71,6 +73,8 @@ pub struct Judge {
     judges_puts: bool,
     /// The oracle for maps and for last write wins, if the run has them and no leader.
     pub values: Option<Values>,
+    /// The same for Redis keys.
+    pub redis: Option<RedisKeys>,
     /// Whether owners have begun to change. `CopiesAreKept` then takes the place of `HonestQuorums`.
     pub has_moves: bool,
     /// Whether keys are reaped at once. Retries may then run again, and values go without a delete.
@@ -96,6 +100,7 @@ impl Judge {
         Judge {
             judges_puts: layout.leader.is_none(),
             values: None,
+            redis: None,
             has_moves: false,
             is_reaping: false,
             reaps: Default::default(),
@@ -146,6 +151,17 @@ impl Judge {
         (self.values, self.judges_puts) = (Some(Values::new(reap_after_ms)), false);
     }
 
+    /// The run has Redis keys.
+    pub fn watch_redis(&mut self) {
+        (self.redis, self.judges_puts) = (Some(RedisKeys::default()), false);
+    }
+
+    fn with_redis(&mut self, check: impl FnOnce(&mut RedisKeys, &Facts) -> Option<Broken>) {
+        if let Some((invariant, what)) = self.redis.as_mut().and_then(|redis| check(redis, &self.facts)) {
+            self.breach(invariant, what);
+        }
+    }
+
     fn with_values(&mut self, check: impl FnOnce(&mut Values, &Facts) -> Option<Broken>) {
         if let Some((invariant, what)) = self.values.as_mut().and_then(|values| check(values, &self.facts)) {
             self.breach(invariant, what);
@@ -157,6 +173,7 @@ impl Judge {
         if let Some(values) = &mut self.values {
             values.asked(node, token, request, terms, &self.facts);
         }
+        self.redis.iter_mut().for_each(|redis| redis.asked(token, request, terms));
         self.refusals.asked(token, request);
         if !self.judges_puts {
             return;
@@ -225,16 +242,18 @@ impl Judge {
         self.facts.note_state(key, state);
     }
 
-    /// Shows the oracle for maps the writes that a node has committed.
+    /// Shows the oracles for maps and Redis keys the writes that a node has committed.
     pub fn wrote_values(&mut self, node: usize, writes: &[Write]) {
         for write in writes.iter().filter(|write| !is_discard(write)) {
             self.with_values(|values, facts| values.wrote(node, write, facts));
+            self.with_redis(|redis, facts| redis.wrote(node, write, facts));
         }
     }
 
-    /// All readers of a map or of a key whose last write wins have come to rest with this state.
+    /// All readers of a key that an oracle follows have come to rest with this state.
     pub fn value_ended(&mut self, key: &Key, state: &State) {
         self.with_values(|values, facts| values.ended(key, state, facts));
+        self.with_redis(|redis, _| redis.ended(key, state));
     }
 
     /// A node has committed these writes. They are not synced yet.
@@ -279,6 +298,9 @@ impl Judge {
     pub fn synced(&mut self, node: usize, writes: &[Write]) {
         self.facts.note_synced(node, writes);
         self.damage.synced(node, writes);
+        if let Some(redis) = &mut self.redis {
+            writes.iter().for_each(|write| redis.synced(node, write));
+        }
         if self.has_moves && writes.iter().any(|write| write.space == Space::Data && write.new.is_none()) {
             self.count_copies();
         }
@@ -318,6 +340,7 @@ impl Judge {
         let broken = self.refusals.replies(token, outcome);
         self.all(Invariant::RefusalsAreTrue, broken);
         self.with_values(|values, facts| values.replies(node, token, outcome, facts));
+        self.with_redis(|redis, facts| redis.replies(node, token, outcome, facts));
         if !self.judges_puts {
             return;
         }

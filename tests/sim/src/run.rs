@@ -3,17 +3,19 @@
 //! The seed decides everything: the cluster (`shape`), the requests of the clients (`clients`), the
 //! changes of the layout (`operators`) and of the members (`churn`), and the faults (`faults`).
 //! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
-//! In others, disks are copied (`stale_copies`). Runs with maps have a course of their own (`maps`).
+//! In others, disks are copied (`stale_copies`). Runs with `maps` and with `redis` keys have their own course.
 //! Every kind of run can have damaged records too (`damage`), and clients that watch (`world/watchers`).
 
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
 
+use crate::invariants::redis::RedisCounts;
 use crate::invariants::values::ValueCounts;
 use crate::invariants::{Breach, Invariant, Judge};
 use crate::trace::Trace;
 use crate::world::{World, layout};
 
+mod ambush;
 mod backup;
 mod churn;
 mod clients;
@@ -27,6 +29,7 @@ mod led;
 mod losses;
 mod maps;
 mod operators;
+mod redis;
 mod sequel;
 mod shape;
 mod stale_copies;
@@ -62,11 +65,14 @@ pub enum Mode {
     Copies,
     /// With maps, last write wins and settings of buckets, and with limits, restores and the faults above.
     Maps,
+    /// With Redis keys under the same faults, and in rollouts without any.
+    Redis,
 }
 
 impl Mode {
     /// All of them.
-    pub const ALL: [Mode; 6] = [Mode::Leaderless, Mode::Leader, Mode::Members, Mode::Reaping, Mode::Copies, Mode::Maps];
+    pub const ALL: [Mode; 7] =
+        [Mode::Leaderless, Mode::Leader, Mode::Members, Mode::Reaping, Mode::Copies, Mode::Maps, Mode::Redis];
 
     /// The value of `MODE` that chooses it.
     pub fn name(self) -> &'static str {
@@ -77,6 +83,7 @@ impl Mode {
             Mode::Reaping => "reaping",
             Mode::Copies => "copies",
             Mode::Maps => "maps",
+            Mode::Redis => "redis",
         }
     }
 }
@@ -118,6 +125,8 @@ pub struct Counts {
     pub restored: usize,
     /// What happened to maps.
     pub values: ValueCounts,
+    /// What happened to Redis keys.
+    pub redis: RedisCounts,
     /// Records that were damaged, healed from one copy, merged and given up, and lost hints and groups
     /// of dedup records.
     pub damage: [usize; 6],
@@ -135,6 +144,7 @@ impl Counts {
         self.layouts += other.layouts;
         self.restored += other.restored;
         self.values.add(other.values);
+        self.redis.add(other.redis);
         self.damage.iter_mut().zip(other.damage).for_each(|(sum, more)| *sum += more);
         self.watches.iter_mut().zip(other.watches).for_each(|(sum, more)| *sum += more);
         self.reaped.iter_mut().zip(other.reaped).for_each(|(sum, more)| *sum += more);
@@ -186,6 +196,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
         Mode::Reaping => Shape::reaping(seed),
         Mode::Copies => Shape::with_stale_copies(seed),
         Mode::Maps => return maps::run(seed, options),
+        Mode::Redis => return redis::run(seed, options),
     };
     let shape = if shape.hides_rollback { shape } else { shape.with_hardships(seed) };
     if shape.is_leader_mode {

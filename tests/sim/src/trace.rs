@@ -9,10 +9,14 @@ use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::{Layout, Slot};
 use driftkv_core::map::{Change, Content, Edit, Entry, Update};
 use driftkv_core::message::{Message, Move, Replicate};
+use driftkv_core::redis::{Step, Transaction};
 use driftkv_core::time::Time;
 use driftkv_core::{decode_forwarded_outcome, decode_forwarded_put};
 
 use crate::world::{CLUSTER, index, is_node};
+
+/// The length of the generation with which the name of each item of a Redis key begins.
+const GENERATION_BYTES: usize = 17;
 
 /// The lines of a run, if a trace is wanted.
 #[derive(Debug, Default)]
@@ -59,16 +63,43 @@ fn payload(payload: &Payload) -> String {
         Some(Part::Baseline(seen)) => sum("baseline", seen),
         Some(Part::Provisional { amount, .. }) => format!("doubt {}", count(amount)),
         Some(Part::Receipt) => "receipt".to_owned(),
+        Some(Part::Expiry(expiry)) => format!("expiry {} chosen at {:x}", expiry.until_ms.cast_signed(), expiry.time),
         Some(Part::Whole) => payload.value.as_ref().map(state_of).unwrap_or_default(),
     };
-    let name = payload.item().map(|item| format!(" {:?}", text(&item.name))).unwrap_or_default();
+    let name = payload.item().map(|item| format!(" {}", item_name(&item.name))).unwrap_or_default();
     let time = payload.time().map(|time| format!(" at {time:?}")).unwrap_or_default();
     let until = payload.expires_ms.map(|at| format!(" until {at}")).unwrap_or_default();
     format!("{}{name}={what}{time}{until}", put_number(payload.request))
 }
 
-/// What a put writes, or what an update changes.
+/// The name that clients know of an item of a Redis key. It follows the generation.
+pub fn client_name(name: &[u8]) -> &[u8] {
+    name.get(GENERATION_BYTES..).unwrap_or_default()
+}
+
+/// Maps have short names here, so a long one begins with a generation. That appears as two bytes of its hash.
+fn item_name(name: &Bytes) -> String {
+    match name.len() {
+        ..GENERATION_BYTES => format!("{:?}", text(name)),
+        _ => format!("g{:02x}{:02x}/\"{}\"", name[8], name[9], client_name(name).escape_ascii()),
+    }
+}
+
+/// The commands of a transaction.
+pub fn transaction(transaction: &Transaction) -> String {
+    let step = |step: &Step| match step {
+        Step::Command(command, words) => words.iter().fold(command.name.to_owned(), |all, it| all + " " + &text(it)),
+        other => format!("{other:?}"),
+    };
+    let watched = transaction.watched.map(|version| format!("WATCH {}", put_number(RequestId(version))));
+    watched.into_iter().chain(transaction.steps.iter().map(step)).collect::<Vec<_>>().join("; ")
+}
+
+/// What a put writes, or what an update or a transaction changes.
 fn written(put: &Put) -> String {
+    if let Some(Ok(commands)) = put.value.clone().filter(|_| put.key.is_redis()).map(Transaction::decode) {
+        return transaction(&commands);
+    }
     let change = |Change { name, edit }: &Change| match edit {
         Edit::Import { content, .. } => format!("import {:?} {content:?}", text(name)),
         Edit::Put(value) => format!("put {:?} {}", text(name), text(value)),
@@ -152,6 +183,9 @@ pub fn outcome(outcome: &Result<Reply, Failure>) -> String {
             let again = if *was_applied { ", applied before" } else { "" };
             let shown: Vec<String> = entries.iter().map(entry).collect();
             format!("{{{}}} by {}+{}{again}", shown.join(", "), achieved.primaries, achieved.fallbacks)
+        }
+        Ok(Reply::Redis { outcome, achieved, .. }) => {
+            format!("{outcome:?} by {}+{}", achieved.primaries, achieved.fallbacks)
         }
         Err(failure) => format!("{failure}"),
     }

@@ -158,7 +158,11 @@ impl World {
     pub fn new(seed: u64, config: ClusterConfig, tuning: Tuning, mut judge: Judge, trace: Trace) -> World {
         judge.is_reaping = tuning.reaps;
         if let Some(maps) = tuning.maps.filter(|_| config.mode == Mode::Leaderless) {
-            judge.watch_values(if tuning.reaps { maps.reap_after_ms } else { u64::MAX });
+            if maps.serves_redis {
+                judge.watch_redis();
+            } else {
+                judge.watch_values(if tuning.reaps { maps.reap_after_ms } else { u64::MAX });
+            }
         }
         let layout = judge.facts.layout.clone();
         let mut world = World {
@@ -199,6 +203,11 @@ impl World {
         self.machines[node].node.is_some()
     }
 
+    /// Whether the node takes the requests of clients.
+    pub fn is_serving(&self, node: usize) -> bool {
+        self.machines[node].node.as_ref().is_some_and(driftkv_core::node::Node::is_serving)
+    }
+
     /// Whether no request is under way on any node.
     pub fn is_idle(&self) -> bool {
         self.machines.iter().filter_map(|m| m.node.as_ref()).all(driftkv_core::node::Node::is_idle)
@@ -233,7 +242,7 @@ impl World {
             settings.reap_keys_max = if self.seed.is_multiple_of(7) { 4 } else { 1_000 };
         }
         if let Some(maps) = self.tuning.maps {
-            settings.probe_interval_ms = 100;
+            (settings.probe_interval_ms, settings.serves_redis) = (100, maps.serves_redis);
             (settings.buckets, settings.default_ttl_ms) = (self.buckets(node), maps.cluster_ttl_ms);
             if self.tuning.reaps {
                 (settings.reap_after_ms, settings.dead_writers_max) = (maps.reap_after_ms, maps.dead_writers_max);

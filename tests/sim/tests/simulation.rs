@@ -63,6 +63,17 @@ fn five_hundred_seeds_with_maps_keep_their_promises() {
 }
 
 #[test]
+fn four_hundred_seeds_with_redis_keys_keep_their_promises() {
+    let mut all = Counts::default();
+    let broken: Vec<String> =
+        (0..400).filter_map(|seed| check(seed, Mode::Redis).map(|counts| all.add(counts)).err()).collect();
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    let r = all.redis;
+    let often = [r.unchanged, r.reads, r.mixed, r.compacted, r.ordered[0], r.ordered[1], all.reaped[0]];
+    assert!(often.iter().all(|count| *count > 20), "{all:?}");
+}
+
+#[test]
 fn a_hundred_seeds_of_each_mode_outlive_damage() {
     let mut all = Counts::default();
     let runs = Mode::ALL.into_iter().flat_map(|mode| {
@@ -83,7 +94,7 @@ fn in_thirty_seeds_of_each_mode_all_watchers_end_with_the_final_state() {
 }
 
 #[test]
-fn every_scene_with_maps_ends_well() {
+fn every_scene_ends_well() {
     for name in scenes::names() {
         let breaches = scenes::play(name, Options::default()).map(|outcome| outcome.breaches);
         assert!(breaches.as_ref().is_some_and(Vec::is_empty), "make sim SCENE={name} TRACE=1: {breaches:?}");

@@ -17,6 +17,9 @@ pub struct InspectArgs {
     /// Show the counter, set or map of KEY, which is apart from its value
     #[arg(long)]
     pub map: bool,
+    /// Show KEY of the Redis API, which is apart from both. --bucket names the bucket of its database
+    #[arg(long, conflicts_with = "map")]
+    pub redis: bool,
     /// The key's bucket
     #[arg(short, long, default_value = driftkv_proto::BUCKET_DEFAULT)]
     pub bucket: OsString,

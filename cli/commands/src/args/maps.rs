@@ -1,4 +1,4 @@
-//! The commands `counter`, `set` and `map`, in `driftkv` and in `kubectl driftkv`.
+//! The commands `counter`, `set`, `map` and `redis`, in `driftkv` and in `kubectl driftkv`.
 //! `C` are the flags that say which nodes are asked.
 
 use std::ffi::OsString;
@@ -28,6 +28,22 @@ pub enum MapsCommand<C: ClapArgs> {
     /// A value of the same key has nothing to do with the map.
     #[command(subcommand)]
     Map(MapCommand<C>),
+    /// Read a key of the Redis API through the client port
+    ///
+    /// --bucket names the bucket of its database. A value or a map of the same key has nothing to do with it.
+    #[command(subcommand)]
+    Redis(RedisCommand<C>),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum RedisCommand<C: ClapArgs> {
+    /// Print a string, a hash or a set
+    Get {
+        #[command(flatten)]
+        read: GetArgs,
+        #[command(flatten)]
+        nodes: C,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -245,7 +261,8 @@ impl<C: ClapArgs> MapsCommand<C> {
                 | MapCommand::Remove { nodes, .. }
                 | MapCommand::Get { nodes, .. }
                 | MapCommand::Delete { nodes, .. },
-            ) => nodes,
+            )
+            | Self::Redis(RedisCommand::Get { nodes, .. }) => nodes,
         }
     }
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args as ClapArgs, ValueEnum};
+use driftkv_admin::RecordKind;
 
 use super::Output;
 
@@ -31,7 +32,7 @@ pub struct KeysArgs {
     /// Only the keys that begin with this
     #[arg(long)]
     pub prefix: Option<OsString>,
-    /// Only the keys of this kind [default: both, but only values with -0]
+    /// Only the keys of this kind [default: all, but only values with -0]
     #[arg(long, value_enum)]
     pub kind: Option<Kind>,
     /// Stop after so many keys
@@ -53,6 +54,14 @@ pub enum Kind {
     Value,
     /// Counters, sets and maps. As text, their lines end with a tab and `(map)`
     Map,
+    /// The keys of the Redis API. As text, their lines end with a tab and `(redis)`
+    Redis,
+}
+
+impl From<Kind> for RecordKind {
+    fn from(kind: Kind) -> RecordKind {
+        RecordKind::of(kind == Kind::Map, kind == Kind::Redis)
+    }
 }
 
 #[derive(Debug, ClapArgs)]
@@ -101,7 +110,7 @@ pub struct ImportArgs {
     #[arg(long)]
     pub allow_empty: bool,
     /// Replace other values of the file's keys, instead of keeping them as siblings. In a map, change the fields
-    /// and counters that differ from those of the file
+    /// and counters that differ from those of the file. Replace a Redis key that differs
     #[arg(long)]
     pub overwrite: bool,
     /// Check the file, and write nothing

@@ -43,8 +43,8 @@ pub struct UpArgs {
     /// from --file, except that N, R and W are 1
     #[arg(long, conflicts_with_all = NOT_SINGLE)]
     pub single: bool,
-    /// With --single, the address for clients, such as 0.0.0.0:7400 in a container [default: a free
-    /// port of 127.0.0.1]
+    /// With --single, the address for clients, such as 0.0.0.0:7400 in a container. The Redis API
+    /// takes its port + 5 [default: free ports of 127.0.0.1]
     #[arg(long, value_name = "IP:PORT", value_parser = parse_listen, requires = "single",
           conflicts_with_all = NOT_SINGLE)]
     pub listen: Option<SocketAddr>,

@@ -1,8 +1,9 @@
 //! An inspection for people: one paragraph for each node, a verdict, and the meaning of the words that were used.
 //! Invariant: names and values reach the terminal only through `style`, which escapes them.
 
+use driftkv_admin::RecordKind;
 use driftkv_admin::inspect::{Agreement, Dot, Held, Inspection, Outcome, Replica, Role, Write};
-use driftkv_json::encoding;
+use driftkv_json::{RedisTypeName, encoding};
 use serde_json::Value;
 
 use crate::key::Key;
@@ -13,19 +14,21 @@ use crate::{layout, program};
 const LABEL: usize = "tombstone".len();
 const COLUMNS: usize = 100;
 /// What the kinds of writes mean that do not explain themselves.
-const KINDS: [(&str, &str); 7] = [
+const KINDS: [(&str, &str); 8] = [
     ("tombstone", "A tombstone is what a delete leaves, so that an older value cannot return."),
     ("tally", "A tally is all that one writer has added to a counter, and the counter is the sum of its tallies."),
     ("baseline", "A baseline is the part of a tally that a remove has seen, and no longer counts."),
     ("doubt", "A doubt is what a retry has added, while its first attempt may exist elsewhere."),
     ("receipt", "A receipt marks an update that left nothing else."),
-    ("map", "A leader writes a whole map under one dot."),
+    ("map", "A leader writes a whole map or Redis key under one dot."),
     ("field", "Of several writes of one field, the latest wins."),
+    ("expiry", "An expiry entry says how long the other writes of its generation show, and the newest one counts."),
 ];
 
 /// The whole text.
 pub fn text(paint: Paint, key: &Key, seen: &Inspection) -> String {
-    let name = if seen.is_map { format!("the map of {}", key.full_name()) } else { key.full_name() };
+    let kind = RecordKind::of(seen.is_map, seen.is_redis);
+    let name = key.record_name(kind);
     let mut out = format!("{} is in partition {} of {}\n", paint.bold(&name), seen.partition, seen.partitions);
     for replica in &seen.replicas {
         out += &format!("\n{}", paragraph(paint, replica));
@@ -35,9 +38,14 @@ pub fn text(paint: Paint, key: &Key, seen: &Inspection) -> String {
     if states(seen).next().is_some() {
         return out + &paint.dim(wrapped(legend(seen)).trim_end()) + "\n";
     }
-    let (other, flag) = if seen.is_map { ("A value", "") } else { ("A counter, set or map", " --map") };
-    let command = program::command(&format!("inspect {}{flag}", key.words()));
-    out + &format!("For another bucket, add --bucket. {other} of this name would be in another place:\n  {command}\n")
+    out += "For another bucket, add --bucket.\n";
+    let kinds =
+        [(RecordKind::Redis, "Redis key"), (RecordKind::Value, "value"), (RecordKind::Map, "counter, set or map")];
+    for (other, noun) in kinds.into_iter().filter(|(other, _)| *other != kind) {
+        let command = program::command(&format!("inspect {}{}", key.words(), other.flag()));
+        out += &format!("A {noun} of this name would be in another place:\n  {command}\n");
+    }
+    out
 }
 
 fn paragraph(paint: Paint, replica: &Replica) -> String {
@@ -89,9 +97,10 @@ fn state(held: &Held, indent: usize) -> String {
         out += &line(&write.kind, &format!("{:width$}  {}", dot(write), content(write, start + width + 2)));
     }
     out += &line("vector", &dots(&held.vector));
+    out.extend(held.redis_type.map(|name| line("type", name.word())));
     for (index, entry) in held.entries.iter().enumerate() {
-        out +=
-            &line(if index == 0 { "reads as" } else { "" }, &shown_entry(&driftkv_json::fields(entry).into(), start));
+        let shown = shown_entry(&driftkv_json::fields(entry).into(), held.redis_type, start);
+        out += &line(if index == 0 { "reads as" } else { "" }, &shown);
     }
     if held.is_cut { out + &line("", "… there is more than a node shows") } else { out }
 }
@@ -108,6 +117,7 @@ fn content(write: &Write, indent: usize) -> String {
     let expiry = write
         .expires_at_ms
         .map(|at_ms| format!(" ({} {})", if write.is_expired { "expired" } else { "expires" }, layout::time(at_ms)));
+    let expiry = expiry.or((write.kind == "expiry").then(|| " (never expires)".to_owned()));
     let hidden = write.is_hidden.then(|| " (hidden: a later write wins)".to_owned());
     let parts = [name.map(|name| style::word(&name)), value, amount, expiry, hidden];
     parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
@@ -121,13 +131,14 @@ fn beginning(bytes: &[u8], indent: usize) -> String {
     }
 }
 
-fn shown_entry(entry: &Value, indent: usize) -> String {
+fn shown_entry(entry: &Value, redis_type: Option<RedisTypeName>, indent: usize) -> String {
     let text = |field: &str| entry.get(field).and_then(Value::as_str);
     let content = match bytes(text("value"), text("valueBase64")) {
         Some(value) => style::value(&value, indent),
         None => entry.get("count").map(Value::to_string).unwrap_or_default(),
     };
     match bytes(text("name"), text("nameBase64")).filter(|name| !name.is_empty()) {
+        Some(name) if redis_type == Some(RedisTypeName::Set) => style::word(&name),
         Some(name) => format!("{} = {content}", style::word(&name)),
         None => content,
     }

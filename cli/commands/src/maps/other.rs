@@ -1,4 +1,4 @@
-//! A map and a value of one key are two records. If a command finds nothing, this names the one that would.
+//! A value, a map and a Redis key of one name are three records. If a command finds nothing, this names one that would.
 //! Invariant: a look is short and small. If it fails, as at a node without maps, nothing is said.
 
 use driftkv_client::{Client, GetOptions, KvError, TIMEOUT_DEFAULT};
@@ -12,12 +12,13 @@ use crate::program;
 /// The largest reply to a look.
 const LOOK_BYTES_MAX: u32 = 64 << 10;
 
-/// The advice for the command `verb`, which found no value. It is empty if the key has no map either.
+/// The advice for the command `verb`, which found no value. It is empty if the key has no other record either.
 pub async fn instead_of_value(client: &Client, key: &Key, verb: &str, options: &GetOptions) -> String {
     match entries(client, key, options).await {
         Ok(entries) if !entries.is_empty() => advice(key, noun(&entries), verb),
         Err(error) if error.code == ErrorCode::ReplyTooLarge => advice(key, "map", verb),
-        _ => String::new(),
+        Ok(_) => of_redis_key(client, key, options).await,
+        Err(_) => String::new(),
     }
 }
 
@@ -34,8 +35,19 @@ pub async fn instead_of_entries(
     }
     match has_value(client, key, options).await {
         Some(true) => format!("The key has a value: {}", program::command(&format!("{verb} {}", key.words()))),
-        _ => String::new(),
+        Some(false) => of_redis_key(client, key, options).await,
+        None => String::new(),
     }
+}
+
+/// The advice to read the Redis key of this name. It is empty if there is none.
+async fn of_redis_key(client: &Client, key: &Key, options: &GetOptions) -> String {
+    let exists = match client.limited(LOOK_BYTES_MAX).get_redis(&key.bucket, key.bytes.clone(), short(options)).await {
+        Ok(reply) => !reply.entries.is_empty(),
+        Err(error) => error.code == ErrorCode::ReplyTooLarge,
+    };
+    let command = program::command(&format!("redis get {}", key.words()));
+    if exists { format!("There is a Redis key of this name: {command}") } else { String::new() }
 }
 
 /// Looks whether the key has a value. `None`: the look has failed.

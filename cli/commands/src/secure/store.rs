@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
-use driftkv_operator::credentials::KEYS_FILE;
+use driftkv_operator::credentials::{KEYS_FILE, REDIS_URL, RedisEndpoint};
 use driftkv_operator::spec::SecuritySpec;
 use driftkv_proto::security::folder::{ACCESS, CA, Files, HOST, PORT, TOKEN};
 use driftkv_user_io::file::Target;
@@ -96,7 +96,12 @@ pub fn address(directory: &Path) -> Option<(String, u16)> {
 }
 
 /// Stores `state` and its folders. Returns the folders that have changed, such as `users/app`.
-pub fn save(directory: &Path, state: &State, spec: &SecuritySpec) -> Result<Vec<String>, Failure> {
+pub fn save(
+    directory: &Path,
+    state: &State,
+    spec: &SecuritySpec,
+    redis: RedisEndpoint<'_>,
+) -> Result<Vec<String>, Failure> {
     let text = serde_json::to_string_pretty(state).map_err(|error| Failure::failed(error.to_string()))?;
     // Order: credentials that replace lost ones count their steps anew, and must not look older than these.
     if noted(directory, STEP).is_some_and(|step| step > state.step) {
@@ -113,12 +118,16 @@ pub fn save(directory: &Path, state: &State, spec: &SecuritySpec) -> Result<Vec<
     if state.may_be_open || directory.join(ADMIN).join(CLEAR_TEXT).exists() {
         admin.0.insert(CLEAR_TEXT.to_owned(), format!("{}\n", state.may_be_open));
     }
-    let users = state.keys.user_files(&state.host, state.port);
+    let users = state.keys.user_files_with_redis(&state.host, state.port, redis);
     let mut folders = vec![(NODE.to_owned(), &node), (ADMIN.to_owned(), &admin)];
     folders.extend(users.iter().map(|(name, files)| (format!("{USERS}/{name}"), files)));
     let mut changed = Vec::new();
     for (name, files) in folders {
-        if write_folder(&directory.join(&name), files)? {
+        let folder = directory.join(&name);
+        let has_changed = write_folder(&folder, files)?;
+        // A URL that stayed behind would keep an old token.
+        let lacks_url = files.get(USERNAME).is_some() && files.get(REDIS_URL).is_none();
+        if (lacks_url && remove(&folder.join(REDIS_URL))?) || has_changed {
             changed.push(name);
         }
     }
@@ -126,7 +135,7 @@ pub fn save(directory: &Path, state: &State, spec: &SecuritySpec) -> Result<Vec<
         let (name, folder) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
         let is_ours = !folder.is_symlink() && fs::read(folder.join(USERNAME)).is_ok_and(|of| of == name.as_bytes());
         if is_ours && !users.contains_key(&name) {
-            for file in [TOKEN, CA, HOST, PORT, "type", USERNAME] {
+            for file in [TOKEN, REDIS_URL, CA, HOST, PORT, "type", USERNAME] {
                 remove(&folder.join(file))?;
             }
             // The folder stays if somebody has put other files there.

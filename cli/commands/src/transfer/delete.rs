@@ -1,15 +1,16 @@
 //! `driftkv delete --prefix` and `--all-keys`: lists keys, and deletes each as `driftkv delete KEY` does,
-//! or `driftkv map delete KEY`.
+//! or `driftkv map delete KEY`, or the `DEL` of Redis.
 //! Invariant: nothing is deleted without `--yes`. The command can be repeated, and then finds what is left.
 
 use std::time::Duration;
 
+use driftkv_admin::RecordKind;
 use driftkv_client::{Client, KvError, MapUpdate, PutOptions};
 use driftkv_proto::v1::{Achieved, Intent, ListedKey};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::pages::{Choice, Pages};
+use super::pages::{self, Choice, Pages};
 use super::progress::Progress;
 use super::{KEYS_IN_FLIGHT, keys};
 use crate::args::transfer::ListArgs;
@@ -106,12 +107,16 @@ async fn delete_all(mut pages: Pages, client: &Client, args: &DeleteArgs, totals
 
 /// Returns who took part, and whether the key is known to have a value still.
 async fn delete(client: Client, listed: ListedKey, options: PutOptions) -> Result<(Option<Achieved>, bool), KvError> {
-    if listed.is_map {
-        let options = PutOptions { intent: Intent::default(), ..options };
-        return Ok((client.update_map(&listed.bucket, listed.key, MapUpdate::clear(), options).await?.achieved, false));
+    let (kind, ListedKey { bucket, key, .. }) = (pages::kind(&listed), listed);
+    let plain = PutOptions { intent: Intent::default(), ..options.clone() };
+    match kind {
+        RecordKind::Map => Ok((client.update_map(&bucket, key, MapUpdate::clear(), plain).await?.achieved, false)),
+        RecordKind::Redis => Ok((client.delete_redis(&bucket, key, plain).await?.achieved, false)),
+        RecordKind::Value => {
+            let reply = client.delete(&bucket, key, options).await?;
+            Ok((reply.achieved, crate::show::values_left(&reply) > 0))
+        }
     }
-    let reply = client.delete(&listed.bucket, listed.key, options).await?;
-    Ok((reply.achieved, crate::show::values_left(&reply) > 0))
 }
 
 impl Totals {

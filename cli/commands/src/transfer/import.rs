@@ -1,15 +1,17 @@
 //! `driftkv import`: writes the records of an export into a cluster.
 //! Invariants: nothing is written before the whole file is checked. A key that the cluster refuses is named, and
 //! does not stop the others.
-//! Not here: that check (`check`), and what happens to one key (`write`, `map`).
+//! Not here: that check (`check`), and what happens to one key (`write`, `map`, `redis`).
 
 mod check;
 mod map;
+mod redis;
 mod write;
 
 use std::io::IsTerminal;
 use std::path::Path;
 
+use driftkv_admin::RecordKind;
 use driftkv_client::{Client, KvError};
 use driftkv_proto::v1::ErrorCode;
 use tokio::task::JoinSet;
@@ -39,6 +41,8 @@ struct Totals {
     merged: u64,
     /// The maps that keep fields or counters which differ from those of the file.
     kept: u64,
+    /// The Redis keys that differ from those of the file, and stay.
+    kept_redis: u64,
     expired: u64,
     left_out: u64,
     /// Why the last of them was left out.
@@ -113,9 +117,10 @@ async fn write_all(
 }
 
 async fn write_key(client: &Client, record: Record, overwrites: bool) -> Result<Outcome, KvError> {
-    match record.is_map() {
-        true => map::write(client, &record.key, record.entries, overwrites).await,
-        false => write::write(client, record, overwrites).await,
+    match record.kind() {
+        RecordKind::Value => write::write(client, record, overwrites).await,
+        RecordKind::Map => map::write(client, &record.key, record.entries, overwrites).await,
+        RecordKind::Redis => redis::write(client, &record, overwrites).await,
     }
 }
 
@@ -146,6 +151,10 @@ impl Totals {
                 self.kept += 1;
                 *if is_written { &mut self.written } else { &mut self.unchanged } += 1;
             }
+            Outcome::KeptRedis => {
+                self.kept_redis += 1;
+                self.unchanged += 1;
+            }
             Outcome::Expired => {
                 self.expired += 1;
                 return (self.expired <= EXPIRED_NAMED_MAX).then(|| check::EXPIRED.to_owned());
@@ -163,7 +172,7 @@ impl Totals {
     }
 
     fn report(self) -> Result<(), Failure> {
-        let Totals { done, written, unchanged, merged, kept, expired, left_out, refusal } = self;
+        let Totals { done, written, unchanged, merged, kept, kept_redis, expired, left_out, refusal } = self;
         style::print(format!("{}: {} written, {unchanged} there before\n", count(done, "key"), written + merged))?;
         if expired > 0 {
             let keys = count(expired, "key");
@@ -176,6 +185,10 @@ impl Totals {
         if kept > 0 {
             let maps = count(kept, "map");
             style::note(&format!("{maps} had other fields or counts, which stay; --overwrite replaces them"));
+        }
+        if kept_redis > 0 {
+            let keys = count(kept_redis, "Redis key");
+            style::note(&format!("{keys} had other content, which stays; --overwrite replaces it"));
         }
         let Some(Failure { exit, hint, .. }) = refusal else { return Ok(()) };
         Err(Failure::new(exit, format!("left out {}, named above; the others are done", count(left_out, "key")))

@@ -3,14 +3,13 @@
 use std::ffi::OsStr;
 
 use bytes::Bytes;
-use driftkv_admin::{self as admin};
+use driftkv_admin::{self as admin, RecordKind};
 use driftkv_client::{Client, KvError};
 use driftkv_proto::v1::{ErrorCode, ListRequest, ListedKey};
 
 use crate::args::transfer::ListArgs;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
-use crate::key::Key;
 use crate::style::name;
 
 /// Which keys a command is about.
@@ -58,6 +57,7 @@ impl Pages {
             prefix: Bytes::copy_from_slice(choice.prefix.unwrap_or_default().as_encoded_bytes()),
             with_values,
             with_maps: true,
+            with_redis: true,
             r: args.r.unwrap_or(0),
             this_node_only: args.node.is_some(),
             ..ListRequest::default()
@@ -72,9 +72,7 @@ impl Pages {
         let reply = self.client.list(request.clone()).await?;
         let page_token = reply.next_page_token;
         self.request = (!page_token.is_empty()).then_some(ListRequest { page_token, ..request });
-        self.position = reply.keys.last().map_or(self.position, |last| {
-            Key { bucket: last.bucket.clone(), bytes: last.key.clone() }.position(last.is_map)
-        });
+        self.position = reply.keys.last().map_or(self.position, |last| kind(last).position(&last.bucket, &last.key));
         Ok(Some(reply.keys))
     }
 
@@ -82,6 +80,11 @@ impl Pages {
     pub fn share(&self) -> f64 {
         self.position as f64 / u128::MAX as f64
     }
+}
+
+/// Which record of its key was listed.
+pub fn kind(listed: &ListedKey) -> RecordKind {
+    RecordKind::of(listed.is_map, listed.is_redis)
 }
 
 /// The failure of a command that has the flag `--node`. That flag helps only if some node runs.

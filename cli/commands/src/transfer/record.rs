@@ -1,16 +1,19 @@
 //! One line of an export: a key with all its values, as JSON with the field names of `get -o json`.
-//! The line of a map has `entries` instead, as `map get -o json` has.
+//! The line of a map has `entries` instead, as `map get -o json` has, and that of a Redis key has `redis`.
 //! People may also write a single value beside its key, without `siblings`.
 //! Invariant: a line is read back as the same bytes. Unknown fields are refused, because a misspelt `bucket`
 //! would put the key somewhere else.
 
+mod redis;
+
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use driftkv_admin::RecordKind;
 use driftkv_json::ExportLine;
 use driftkv_proto::BUCKET_DEFAULT;
 use driftkv_proto::v1::entry::What;
-use driftkv_proto::v1::{Entry, ListedKey};
+use driftkv_proto::v1::{Entry, ListedKey, RedisType};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -18,19 +21,22 @@ use super::marks::{Mark, whole_number};
 use crate::key::Key;
 use crate::maps::entry;
 use crate::{style, token};
+use redis::Redis;
 
 /// How much of a complaint is shown. It may quote a whole value.
 const COMPLAINT_CHARS_MAX: usize = 300;
 
-/// A key with its values, or with its map. Exactly one of the two lists is empty.
+/// A key with its values, with its map, or of the Redis API. Exactly one of the two lists is empty.
 #[derive(Debug, PartialEq)]
 pub struct Record {
     /// The key and its bucket.
     pub key: Key,
     /// Its siblings, each with its expiry in milliseconds since 1970, or 0.
     pub values: Vec<(Bytes, u64)>,
-    /// The fields and counters of its map.
+    /// The fields and counters of its map, or the entries of the Redis key.
     pub entries: Vec<Entry>,
+    /// Unspecified, unless it is a Redis key.
+    pub redis_type: RedisType,
 }
 
 #[derive(Deserialize)]
@@ -41,6 +47,7 @@ struct Line {
     key_base64: Option<String>,
     siblings: Option<Vec<Sibling>>,
     entries: Option<Vec<Named>>,
+    redis: Option<Redis>,
     value: Option<String>,
     value_base64: Option<String>,
     expires_at_ms: Option<Value>,
@@ -67,19 +74,20 @@ struct Named {
 }
 
 impl From<ListedKey> for Record {
-    fn from(ListedKey { bucket, key, values, expires_at_ms, entries, .. }: ListedKey) -> Record {
+    fn from(listed: ListedKey) -> Record {
+        let (redis_type, ListedKey { bucket, key, values, expires_at_ms, entries, .. }) = (listed.redis_type(), listed);
         let mut values: Vec<_> =
             values.into_iter().zip(expires_at_ms.into_iter().chain(std::iter::repeat(0))).collect();
         // Equal data gives equal files, whichever nodes wrote it.
         values.sort();
-        Record { key: Key { bucket, bytes: key }, values, entries }
+        Record { key: Key { bucket, bytes: key }, values, entries, redis_type }
     }
 }
 
 impl Record {
-    /// Whether it is the record of a map.
-    pub fn is_map(&self) -> bool {
-        !self.entries.is_empty()
+    /// Which record of its key it is.
+    pub fn kind(&self) -> RecordKind {
+        RecordKind::of(!self.entries.is_empty(), self.redis_type != RedisType::Unspecified)
     }
 
     /// The expiry of each value, field and counter.
@@ -91,7 +99,8 @@ impl Record {
     /// The line, with its end.
     pub fn line(&self, mark: Mark) -> String {
         let (key, Mark { is_first, key_count }) = (self.key.for_programs(), mark);
-        ExportLine { key, values: &self.values, entries: &self.entries, is_first, key_count }.text()
+        let Record { values, entries, redis_type, .. } = self;
+        ExportLine { key, values, entries, redis_type: *redis_type, is_first, key_count }.text()
     }
 
     /// Reads one JSON object.
@@ -99,10 +108,14 @@ impl Record {
     /// Errors: a sentence for the person.
     pub fn parse(text: &str) -> Result<(Record, Mark), String> {
         let line = serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(text));
-        let Line { bucket, key, key_base64, siblings, entries, value, value_base64, expires_at_ms, export } =
+        let Line { bucket, key, key_base64, siblings, entries, redis, value, value_base64, expires_at_ms, export } =
             line.map_err(|error| complaint(&error))?;
         let single = Sibling { value, value_base64, expires_at_ms };
         let siblings = match siblings {
+            None if redis.is_some() && entries.is_none() && single == Sibling::default() => Vec::new(),
+            _ if redis.is_some() => {
+                return Err("with `redis`, the content and the expiry belong in that object".to_owned());
+            }
             None if entries.is_some() && single == Sibling::default() => Vec::new(),
             _ if entries.is_some() => {
                 return Err("with `entries`, each value and its expiry belong in that list".to_owned());
@@ -117,8 +130,14 @@ impl Record {
         let values = siblings.into_iter().map(|sibling| {
             Ok((either("value", sibling.value, sibling.value_base64)?, expiry_ms(sibling.expires_at_ms)?))
         });
-        let entries = entries.map(parse_entries).transpose()?.unwrap_or_default();
-        Ok((Record { key, values: values.collect::<Result<_, String>>()?, entries }, export.unwrap_or_default()))
+        let (redis_type, entries) = match redis {
+            Some(redis) => redis.parse().map_err(|why| format!("redis: {why}"))?,
+            None => (RedisType::Unspecified, entries.map(parse_entries).transpose()?.unwrap_or_default()),
+        };
+        Ok((
+            Record { key, values: values.collect::<Result<_, String>>()?, entries, redis_type },
+            export.unwrap_or_default(),
+        ))
     }
 }
 
@@ -180,7 +199,7 @@ fn expiry_ms(field: Option<Value>) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{Bytes, Key, Mark, Record};
+    use super::{Bytes, Key, Mark, Record, RedisType};
 
     #[test]
     fn any_bytes_are_read_back_from_one_line() {
@@ -190,6 +209,7 @@ mod tests {
                 key: Key { bucket: "b\n".to_owned(), bytes: bytes.clone() },
                 values: vec![(bytes.clone(), 0), (bytes, 7)],
                 entries: Vec::new(),
+                redis_type: RedisType::Unspecified,
             };
             let mark = Mark { is_first: true, key_count: Some(1) };
             assert_eq!(record.line(mark).lines().count(), 1);

@@ -1,10 +1,11 @@
-//! What `up` will run: a name, a zone, four ports, a data directory and a command line for each
+//! What `up` will run: a name, a zone, ports, a data directory and a command line for each
 //! node of a manifest.
 //! Invariant: equal manifests, directories and base ports give equal plans. Everything but
 //! the checks, `has_secured_node`, `make_dirs` and `note_settled` is pure.
 //! Not here: the rules of a manifest (`driftkv_operator::manifest`).
 
 mod arguments;
+mod redis;
 mod single;
 
 use std::ffi::OsString;
@@ -32,6 +33,8 @@ const HOST: &str = "127.0.0.1";
 /// The distance between the first ports of two nodes. It leaves room for more ports than a node
 /// has.
 const PORTS_STRIDE: u32 = 10;
+/// How far a node's port for Redis clients is from its first one. The port before it is that of the dashboard.
+pub const REDIS_DISTANCE: u16 = 5;
 /// Below the ports that systems lend to outgoing connections.
 const FREE_PORTS: std::ops::Range<u16> = 20_000..32_000;
 const PORT_USES: [&str; 4] = ["client", "peer", "admin", "metrics"];
@@ -68,6 +71,8 @@ pub struct NodePlan {
     pub log: PathBuf,
     /// The ports for clients, peers, admin and metrics, in this order.
     pub ports: [u16; 4],
+    /// The port for Redis clients, if the manifest has databases.
+    pub redis_port: Option<u16>,
     /// The arguments of the program.
     pub arguments: Vec<OsString>,
     /// How the node is reached.
@@ -209,8 +214,9 @@ impl Plan {
     pub fn check_ports(&self) -> Result<(), Failure> {
         let mut taken = Vec::new();
         for node in &self.nodes {
-            for (port, what) in node.ports.iter().zip(PORT_USES) {
-                if let Err(error) = TcpListener::bind((HOST, *port)) {
+            let redis = node.redis_port.map(|port| (port, "Redis API"));
+            for (port, what) in node.ports.into_iter().zip(PORT_USES).chain(redis) {
+                if let Err(error) = TcpListener::bind((HOST, port)) {
                     taken.push(format!("port {port} ({what} of {}): {error}", node.name));
                 }
             }
@@ -302,21 +308,24 @@ impl Plan {
     /// Commands to try next.
     pub fn next_steps(&self) -> String {
         let commands = ["put greeting hello", "get greeting", "ring greeting", "status"];
-        let lines: String = commands.iter().map(|command| format!("  {}\n", self.command(command))).collect();
-        format!("try in another terminal:\n{lines}Ctrl-C stops all nodes\n")
+        let commands = commands.iter().map(|command| self.command(command)).chain(self.redis_command());
+        let lines: String = commands.map(|command| format!("  {command}\n")).collect();
+        let redis = self.redis_addresses().unwrap_or_default();
+        format!("{redis}try in another terminal:\n{lines}Ctrl-C stops all nodes\n")
     }
 
     /// The command line of a command for this cluster.
     pub fn command(&self, words: &str) -> String {
         let is_default = fs::canonicalize(DATA_DEFAULT).is_ok_and(|path| path == self.data);
-        let here = std::env::current_dir().unwrap_or_default();
-        let path = self.data.strip_prefix(here).unwrap_or(&self.data);
-        let data = match is_default {
-            true => String::new(),
-            false => format!(" --data {}", shell(path.as_os_str().as_encoded_bytes())),
-        };
+        let data = if is_default { String::new() } else { format!(" --data {}", typed(&self.data)) };
         format!("driftkv {words}{data}")
     }
+}
+
+/// `path` as a person would type it in the working directory.
+fn typed(path: &Path) -> String {
+    let here = std::env::current_dir().unwrap_or_default();
+    shell(path.strip_prefix(here).unwrap_or(path).as_os_str().as_encoded_bytes())
 }
 
 impl NodePlan {
@@ -329,9 +338,10 @@ impl NodePlan {
         connector: &Connector,
     ) -> Result<Self, Failure> {
         let first = u32::from(base_port) + PORTS_STRIDE * index;
-        let ports = [first, first + 1, first + 2, first + 3].map(u16::try_from);
-        let [Ok(client), Ok(peer), Ok(admin), Ok(metrics)] = ports else {
-            let message = format!("node {index} would need port {}; the last one is 65535", first + 3);
+        let last = first + if spec.redis.is_some() { REDIS_DISTANCE.into() } else { 3 };
+        let ports = [first, first + 1, first + 2, first + 3, last].map(u16::try_from);
+        let [Ok(client), Ok(peer), Ok(admin), Ok(metrics), Ok(redis)] = ports else {
+            let message = format!("node {index} would need port {last}; the last one is 65535");
             return Err(Failure::usage(message).hint("Choose a lower --base-port. Nothing was started."));
         };
         let name = format!("{cluster}-{index}");
@@ -341,13 +351,14 @@ impl NodePlan {
             data: node_data(data, &name),
             log: data.join(&name).join("log"),
             ports: [client, peer, admin, metrics],
+            redis_port: spec.redis.is_some().then_some(redis),
             arguments: Vec::new(),
             name,
             zone,
             is_zone_new: false,
             connector: connector.clone(),
         };
-        node.arguments = arguments(spec, &node, &node.client());
+        node.arguments = arguments(spec, &node, &node.client(), node.redis());
         Ok(node)
     }
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use driftkv_client::Connector;
+use driftkv_operator::credentials::RedisEndpoint;
 use driftkv_operator::manifest::{TEXT_BYTES_MAX, parse_local_manifest};
 use driftkv_operator::spec::{KVClusterSpec, SecurityMode, SecuritySpec};
 use tokio::time::sleep;
@@ -78,7 +79,7 @@ impl Security {
             plan.reach_with(&Connector::default());
             return Ok(());
         };
-        store::save(plan.data(), state, &self.spec)?;
+        store::save(plan.data(), state, &self.spec, redis(plan))?;
         crate::secure::note_external(&self.spec);
         plan.reach_with(&Connector::default().with_credentials(credentials(&plan.data().join(ADMIN))?));
         let folder = plan.data().join(NODE);
@@ -143,7 +144,7 @@ impl Security {
         let is_same = next == *last;
         // Order: a step counts once it may be on disk, and its files are written until that succeeds.
         *is_awaited = true;
-        let changed = store::save(plan.data(), self.state.insert(next), &self.spec)?;
+        let changed = store::save(plan.data(), self.state.insert(next), &self.spec, redis(plan))?;
         *is_awaited = !is_same || !awaited.is_empty();
         Ok(match *is_awaited {
             true if !changed.is_empty() => format!("credentials have changed in {}\n", changed.join(", ")),
@@ -159,6 +160,12 @@ impl Security {
 
 fn wanted(spec: &KVClusterSpec) -> SecuritySpec {
     spec.security.clone().unwrap_or(SecuritySpec { mode: SecurityMode::Disabled, ..SecuritySpec::default() })
+}
+
+/// Users reach the Redis API at the first node, as they do the client port.
+fn redis(plan: &Plan) -> RedisEndpoint<'_> {
+    let port = plan.nodes.first().and_then(|node| node.redis_port).unwrap_or_default();
+    RedisEndpoint { port, databases: plan.spec.databases() }
 }
 
 async fn ask(state: &State, plan: &Plan) -> Result<Vec<Node>, Failure> {

@@ -11,7 +11,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use driftkv_admin::settle;
 use driftkv_operator::manifest::Manifest;
 use tempfile::TempDir;
+use tokio::net::TcpStream;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::group::{Event, Group};
 use super::plan::{self, Plan};
@@ -37,18 +39,23 @@ spec: {replicas: 1, allowFaults: true}
 pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     let manifest = read_manifest(args)?;
     let program = process::find_program()?;
-    let ports = args.listen.map_or_else(Ports::free, Ports::around)?;
+    let mut ports = args.listen.map_or_else(Ports::free, Ports::around)?;
+    match (&manifest.spec.redis, args.listen) {
+        (None, _) => {}
+        (Some(_), None) => ports.add_free_redis()?,
+        (Some(_), Some(_)) => ports.add_usual_redis()?,
+    }
     // Order: catch signals before there is anything to clean up, and start the guard before the node.
     let mut signals = Signals::new()?;
     let directory = TempDir::with_prefix(guard::SINGLE_PREFIX).map_err(|error| {
         Failure::failed(format!("no temporary directory: {error}"))
             .hint("Set TMPDIR to a directory that this account may write to. Nothing was started.")
     })?;
-    let plan = Plan::single(&manifest, directory.path(), ports.numbers, ports.listen)?;
+    let plan = Plan::single(&manifest, directory.path(), ports.numbers, ports.listen, ports.redis)?;
     let guard = Guard::start(["up", "--guard"], directory.path())?;
     let mut group = Group::start(&plan, &program);
     let outcome = tokio::select! {
-        outcome = serve(&plan, &mut group, ports.listen) => outcome.map_err(without_log_path),
+        outcome = serve(&plan, &mut group, &ports) => outcome.map_err(without_log_path),
         () = signals.next() => Ok(()),
         () = end_of_stdin(), if args.stop_on_eof => Ok(()),
     };
@@ -81,11 +88,12 @@ fn read_manifest(args: &UpArgs) -> Result<Manifest, Failure> {
 }
 
 /// Makes the node a cluster, prints its address, and reports its restarts. Returns only with a failure.
-async fn serve(plan: &Plan, group: &mut Group, listen: SocketAddr) -> Result<(), Failure> {
+async fn serve(plan: &Plan, group: &mut Group, ports: &Ports) -> Result<(), Failure> {
+    let (listen, redis) = (ports.listen, ports.redis.map(reachable));
     let settled = tokio::select! {
         biased;
         (_, failure) = group.next_death(plan, |_| true) => Err(failure),
-        settled = settle::settle(&plan.nodes, plan.fixed()) => settled.map_err(Failure::from),
+        settled = form(plan, redis) => settled,
     };
     settled?;
     for (node, pid) in plan.nodes.iter().zip(group.pids()) {
@@ -94,9 +102,10 @@ async fn serve(plan: &Plan, group: &mut Group, listen: SocketAddr) -> Result<(),
         let data = style::name(node.data.as_os_str().as_encoded_bytes());
         style::note(&format!("it is unsecured, and its data in {data} is deleted when it stops"));
     }
-    let address =
-        if listen.ip().is_unspecified() { SocketAddr::from((Ipv4Addr::LOCALHOST, listen.port())) } else { listen };
-    style::print(format!("{address}\n"))?;
+    if let Some(redis) = redis {
+        style::note(&format!("Redis API: {redis}"));
+    }
+    style::print(format!("{}\n", reachable(listen)))?;
     loop {
         match group.next().await {
             Event::Ended { name, end, wait: None } => {
@@ -106,6 +115,26 @@ async fn serve(plan: &Plan, group: &mut Group, listen: SocketAddr) -> Result<(),
             event => style::note(&describe(Paint::stderr(), plan, &event)),
         }
     }
+}
+
+/// Makes the node a cluster, and waits until all its ports are open. The one for Redis clients opens last.
+async fn form(plan: &Plan, redis: Option<SocketAddr>) -> Result<(), Failure> {
+    settle::settle(&plan.nodes, plan.fixed()).await?;
+    let Some(redis) = redis else { return Ok(()) };
+    let (mut ticks, deadline) = (settle::poll_ticks(), Instant::now() + settle::LIVE_MAX);
+    while let Err(error) = TcpStream::connect(redis).await {
+        if ticks.tick().await >= deadline {
+            return Err(Failure::unavailable(format!(
+                "the node does not listen for Redis clients at {redis}: {error}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The address at which this machine reaches a port that listens at `listen`.
+fn reachable(listen: SocketAddr) -> SocketAddr {
+    if listen.ip().is_unspecified() { SocketAddr::from((Ipv4Addr::LOCALHOST, listen.port())) } else { listen }
 }
 
 /// The log is deleted with the directory, so only its quoted end helps.

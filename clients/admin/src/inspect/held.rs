@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_json::{Entry, encoding};
+use driftkv_json::{Entry, RedisTypeName, encoding};
 use driftkv_proto::v1::{self, HeldState, HeldWrite, Layout};
 use serde::Serialize;
 
@@ -21,8 +21,11 @@ pub struct Held {
     pub vector: Vec<Dot>,
     /// The writes that no later write has replaced.
     pub writes: Vec<Write>,
-    /// Of a map: what a read of this state shows.
+    /// Of a map or a Redis key: what a read of this state shows.
     pub entries: Vec<Entry>,
+    /// Of a Redis key: the type that a read of this state shows, if it finds the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redis_type: Option<RedisTypeName>,
     /// Whether a list, or the value of an entry, is longer than shown.
     pub is_cut: bool,
 }
@@ -45,6 +48,7 @@ pub struct Write {
     /// Its name.
     pub dot: Dot,
     /// `value` or `tombstone`. In a map: `field`, `tally`, `baseline`, `doubt`, `receipt` or `map`.
+    /// A Redis key has the kinds of a map, and `expiry`.
     pub kind: String,
     /// The name of the field or counter, if it is text.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -105,7 +109,8 @@ impl Held {
         vector.sort();
         writes.sort_by(|a, b| a.dot.cmp(&b.dot));
         let entries = state.entries.iter().map(Entry::new).collect();
-        Held { hash: format!("{:016x}", state.hash), vector, writes, entries, is_cut: state.is_cut }
+        let redis_type = RedisTypeName::of(state.redis_type());
+        Held { hash: format!("{:016x}", state.hash), vector, writes, entries, redis_type, is_cut: state.is_cut }
     }
 }
 

@@ -66,6 +66,14 @@ fn the_primary_that_lacks_a_write_differs_and_after_a_cut_both_do() {
 }
 
 #[test]
+fn a_node_that_shows_a_value_for_a_redis_key_runs_an_older_release() {
+    let replies: Vec<Reply> = layout().members.into_iter().zip([holds(&[(1, 5, 1)]), holds(&[])]).collect();
+    let seen = Inspection::new(&layout(), &InspectRequest { is_redis: true, ..request() }, &replies);
+    assert_eq!([seen.replicas[0].outcome, seen.replicas[1].outcome], [Outcome::Old, Outcome::Answered]);
+    assert!(seen.replicas[0].record.is_none() && seen.agreement == Agreement::Unknown);
+}
+
+#[test]
 fn a_node_that_shows_nothing_is_not_taken_for_one_that_holds_nothing() {
     for (status, outcome) in [
         (Status::unavailable("gone"), Outcome::Silent),

@@ -21,6 +21,32 @@ else:
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class _RedisType:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _RedisTypeEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_RedisType.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    REDIS_TYPE_UNSPECIFIED: _RedisType.ValueType  # 0
+    """the key is missing"""
+    REDIS_TYPE_STRING: _RedisType.ValueType  # 1
+    """one entry with the empty name"""
+    REDIS_TYPE_HASH: _RedisType.ValueType  # 2
+    REDIS_TYPE_SET: _RedisType.ValueType  # 3
+    """the names are the members, and the values are empty"""
+
+class RedisType(_RedisType, metaclass=_RedisTypeEnumTypeWrapper):
+    """What a key of the Redis API holds. Its entries are all values, and have the expiry of the key."""
+
+REDIS_TYPE_UNSPECIFIED: RedisType.ValueType  # 0
+"""the key is missing"""
+REDIS_TYPE_STRING: RedisType.ValueType  # 1
+"""one entry with the empty name"""
+REDIS_TYPE_HASH: RedisType.ValueType  # 2
+REDIS_TYPE_SET: RedisType.ValueType  # 3
+"""the names are the members, and the values are empty"""
+Global___RedisType: _TypeAlias = RedisType  # noqa: Y015
+
 class _ReadMode:
     ValueType = _typing.NewType("ValueType", _builtins.int)
     V: _TypeAlias = ValueType  # noqa: Y015
@@ -403,6 +429,7 @@ class ListRequest(_message.Message):
     PREFIX_FIELD_NUMBER: _builtins.int
     REPLY_BYTES_MAX_FIELD_NUMBER: _builtins.int
     WITH_MAPS_FIELD_NUMBER: _builtins.int
+    WITH_REDIS_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     """empty: "default" """
     all_buckets: _builtins.bool
@@ -429,6 +456,8 @@ class ListRequest(_message.Message):
     """Lists maps too. Without this, a listing with values is refused (INVALID_ARGUMENT) when it meets a map that it
     would have to leave out, so that an old program cannot take half of the data for all of it.
     """
+    with_redis: _builtins.bool
+    """The same for the keys of the Redis API."""
     def __init__(
         self,
         *,
@@ -442,10 +471,11 @@ class ListRequest(_message.Message):
         prefix: _builtins.bytes = ...,
         reply_bytes_max: _builtins.int = ...,
         with_maps: _builtins.bool = ...,
+        with_redis: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["all_buckets", b"all_buckets", "bucket", b"bucket", "limit", b"limit", "page_token", b"page_token", "prefix", b"prefix", "r", b"r", "reply_bytes_max", b"reply_bytes_max", "this_node_only", b"this_node_only", "with_maps", b"with_maps", "with_values", b"with_values"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["all_buckets", b"all_buckets", "bucket", b"bucket", "limit", b"limit", "page_token", b"page_token", "prefix", b"prefix", "r", b"r", "reply_bytes_max", b"reply_bytes_max", "this_node_only", b"this_node_only", "with_maps", b"with_maps", "with_redis", b"with_redis", "with_values", b"with_values"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -487,10 +517,16 @@ class ListedKey(_message.Message):
     EXPIRES_AT_MS_FIELD_NUMBER: _builtins.int
     IS_MAP_FIELD_NUMBER: _builtins.int
     ENTRIES_FIELD_NUMBER: _builtins.int
+    IS_REDIS_FIELD_NUMBER: _builtins.int
+    REDIS_TYPE_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     key: _builtins.bytes
     is_map: _builtins.bool
     """a key that has a map and a value is listed twice"""
+    is_redis: _builtins.bool
+    """a Redis key is apart from the value and the map of the same key"""
+    redis_type: Global___RedisType.ValueType
+    """of a Redis key, if values were asked for"""
     @_builtins.property
     def values(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """the live siblings, if they were asked for"""
@@ -501,7 +537,7 @@ class ListedKey(_message.Message):
 
     @_builtins.property
     def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___Entry]:
-        """of a map, if values were asked for"""
+        """of a map or a Redis key, if values were asked for"""
 
     def __init__(
         self,
@@ -512,10 +548,12 @@ class ListedKey(_message.Message):
         expires_at_ms: _abc.Iterable[_builtins.int] | None = ...,
         is_map: _builtins.bool = ...,
         entries: _abc.Iterable[Global___Entry] | None = ...,
+        is_redis: _builtins.bool = ...,
+        redis_type: Global___RedisType.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bucket", b"bucket", "entries", b"entries", "expires_at_ms", b"expires_at_ms", "is_map", b"is_map", "key", b"key", "values", b"values"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bucket", b"bucket", "entries", b"entries", "expires_at_ms", b"expires_at_ms", "is_map", b"is_map", "is_redis", b"is_redis", "key", b"key", "redis_type", b"redis_type", "values", b"values"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -559,6 +597,7 @@ class GetRequest(_message.Message):
     OPTIONS_FIELD_NUMBER: _builtins.int
     REPLY_BYTES_MAX_FIELD_NUMBER: _builtins.int
     MAX_AGE_MS_FIELD_NUMBER: _builtins.int
+    IS_REDIS_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     """empty: "default" """
     key: _builtins.bytes
@@ -571,6 +610,8 @@ class GetRequest(_message.Message):
     """How old the answer to an eventual read may be, in a cluster with a leader. An older one is refused:
     TOO_OLD. 0: no limit.
     """
+    is_redis: _builtins.bool
+    """GetMap reads the key of the Redis API instead of the map. Other calls refuse this."""
     @_builtins.property
     def options(self) -> Global___Options: ...
     def __init__(
@@ -582,10 +623,11 @@ class GetRequest(_message.Message):
         options: Global___Options | None = ...,
         reply_bytes_max: _builtins.int = ...,
         max_age_ms: _builtins.int = ...,
+        is_redis: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["options", b"options"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bucket", b"bucket", "key", b"key", "max_age_ms", b"max_age_ms", "mode", b"mode", "options", b"options", "reply_bytes_max", b"reply_bytes_max"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bucket", b"bucket", "is_redis", b"is_redis", "key", b"key", "max_age_ms", b"max_age_ms", "mode", b"mode", "options", b"options", "reply_bytes_max", b"reply_bytes_max"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -917,6 +959,7 @@ class UpdateRequest(_message.Message):
     IS_RETRY_FIELD_NUMBER: _builtins.int
     OPTIONS_FIELD_NUMBER: _builtins.int
     TTL_MS_FIELD_NUMBER: _builtins.int
+    REDIS_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     """empty: "default" """
     key: _builtins.bytes
@@ -936,6 +979,10 @@ class UpdateRequest(_message.Message):
 
     @_builtins.property
     def options(self) -> Global___Options: ...
+    @_builtins.property
+    def redis(self) -> Global___RedisImport:
+        """Writes the key of the Redis API instead of the map. `changes`, `clear` and `ttl_ms` must be empty then."""
+
     def __init__(
         self,
         *,
@@ -947,16 +994,53 @@ class UpdateRequest(_message.Message):
         is_retry: _builtins.bool = ...,
         options: Global___Options | None = ...,
         ttl_ms: _builtins.int | None = ...,
+        redis: Global___RedisImport | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "options", b"options", "ttl_ms", b"ttl_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "options", b"options", "redis", b"redis", "ttl_ms", b"ttl_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "bucket", b"bucket", "changes", b"changes", "clear", b"clear", "is_retry", b"is_retry", "key", b"key", "options", b"options", "request_id", b"request_id", "ttl_ms", b"ttl_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "bucket", b"bucket", "changes", b"changes", "clear", b"clear", "is_retry", b"is_retry", "key", b"key", "options", b"options", "redis", b"redis", "request_id", b"request_id", "ttl_ms", b"ttl_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__ttl_ms: _TypeAlias = _typing.Literal["ttl_ms"]  # noqa: Y015
     _WhichOneofArgType__ttl_ms: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType__ttl_ms) -> _WhichOneofReturnType__ttl_ms | None: ...
 
 Global___UpdateRequest: _TypeAlias = UpdateRequest  # noqa: Y015
+
+@_typing.final
+class RedisImport(_message.Message):
+    """A whole key of the Redis API, from an export. It may have eight times the limits of a map."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TYPE_FIELD_NUMBER: _builtins.int
+    ENTRIES_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_MS_FIELD_NUMBER: _builtins.int
+    OVERWRITES_FIELD_NUMBER: _builtins.int
+    type: Global___RedisType.ValueType
+    """UNSPECIFIED, without entries, deletes the key"""
+    expires_at_ms: _builtins.int
+    """in milliseconds since 1970; 0: never"""
+    overwrites: _builtins.bool
+    """otherwise a key that exists stays as it is"""
+    @_builtins.property
+    def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___Entry]:
+        """their own expiries do not count"""
+
+    def __init__(
+        self,
+        *,
+        type: Global___RedisType.ValueType = ...,
+        entries: _abc.Iterable[Global___Entry] | None = ...,
+        expires_at_ms: _builtins.int = ...,
+        overwrites: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries", "expires_at_ms", b"expires_at_ms", "overwrites", b"overwrites", "type", b"type"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RedisImport: _TypeAlias = RedisImport  # noqa: Y015
 
 @_typing.final
 class Change(_message.Message):
@@ -1073,12 +1157,18 @@ class MapReply(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     LAYOUT_VERSION_FIELD_NUMBER: _builtins.int
     NODES_FIELD_NUMBER: _builtins.int
+    REDIS_TYPE_FIELD_NUMBER: _builtins.int
+    WAS_KEPT_FIELD_NUMBER: _builtins.int
     was_applied: _builtins.bool
     """an earlier attempt of this update had already been applied"""
     request_id: _builtins.bytes
     """of an update"""
     layout_version: _builtins.int
     """as in GetReply"""
+    redis_type: Global___RedisType.ValueType
+    """of a Redis key that was read"""
+    was_kept: _builtins.bool
+    """a RedisImport has left a key as it was"""
     @_builtins.property
     def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___Entry]:
         """In the order of their names. An update returns only the counters that it added to. Without a leader, these
@@ -1105,10 +1195,12 @@ class MapReply(_message.Message):
         request_id: _builtins.bytes = ...,
         layout_version: _builtins.int = ...,
         nodes: _abc.Iterable[_builtins.int] | None = ...,
+        redis_type: Global___RedisType.ValueType = ...,
+        was_kept: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "entries", b"entries", "layout_version", b"layout_version", "nodes", b"nodes", "request_id", b"request_id", "was_applied", b"was_applied"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "entries", b"entries", "layout_version", b"layout_version", "nodes", b"nodes", "redis_type", b"redis_type", "request_id", b"request_id", "was_applied", b"was_applied", "was_kept", b"was_kept"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

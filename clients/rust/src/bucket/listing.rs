@@ -19,7 +19,7 @@ use crate::{Bytes, Error};
 pub struct Listing<T>(BoxStream<'static, Result<T, Error>>);
 
 impl Bucket {
-    /// Lists the keys that begin with `prefix` and have a value. Maps are left out.
+    /// Lists the keys that begin with `prefix` and have a value. Maps and Redis keys are left out.
     pub fn keys(&self, prefix: impl AsRef<[u8]>) -> Listing<Bytes> {
         self.listing(self.first_page(prefix), |listed| (!listed.is_map).then_some(Ok(listed.key)))
     }
@@ -33,10 +33,10 @@ impl Bucket {
     /// Lists what [`Bucket::keys`] does, with the values. A key with siblings is an [`Error::Siblings`], after which
     /// the listing goes on.
     pub fn items(&self, prefix: impl AsRef<[u8]>) -> Listing<(Bytes, Bytes)> {
-        // A node refuses to leave out maps silently where values are asked for.
-        let first = ListRequest { with_values: true, with_maps: true, ..self.first_page(prefix) };
-        self.listing(first, |ListedKey { key, values, is_map, .. }| {
-            (!is_map).then(|| only_value(&key, values).map(|value| (key, value.unwrap_or_default())))
+        // A node refuses to leave out maps and Redis keys silently where values are asked for.
+        let first = ListRequest { with_values: true, with_maps: true, with_redis: true, ..self.first_page(prefix) };
+        self.listing(first, |ListedKey { key, values, is_map, is_redis, .. }| {
+            (!is_map && !is_redis).then(|| only_value(&key, values).map(|value| (key, value.unwrap_or_default())))
         })
     }
 

@@ -64,7 +64,7 @@ impl Bucket {
     }
 
     /// Deletes the values and maps whose keys begin with `prefix`, and returns their number. The empty prefix empties
-    /// the bucket. This is not atomic, and what is written meanwhile may stay.
+    /// the bucket, except for its Redis keys. This is not atomic, and what is written meanwhile may stay.
     ///
     /// Errors: with `maybe_applied`, some of them may be gone. It is safe to call this again.
     pub async fn clear(&self, prefix: impl AsRef<[u8]>) -> Result<u64, Error> {

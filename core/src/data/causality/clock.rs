@@ -35,6 +35,12 @@ impl Timestamp {
             _ => Timestamp { ms: (stored & !HAS_TICKS) >> TICK_BITS, ticks: stored & TICKS_MAX },
         }
     }
+
+    /// The stored time for a write at `wall_ms` that follows `latest`. It always has ticks, so the times that come from
+    /// here can be compared as numbers.
+    pub(crate) fn stored_after(latest: u64, wall_ms: u64) -> u64 {
+        (HAS_TICKS | wall_ms.min((HAS_TICKS >> TICK_BITS) - 1) << TICK_BITS).max(latest.saturating_add(1))
+    }
 }
 
 impl HybridClock {

@@ -26,6 +26,7 @@ pub(crate) struct Outline<'a> {
     fields: usize,
     receipts: usize,
     wholes: usize,
+    expiry_entries: usize,
     actor_counts: Vec<&'a [u8]>,
 }
 
@@ -50,17 +51,17 @@ impl<'a> Outline<'a> {
     }
 
     /// Whether reaping may find something to drop, now or when a value has expired.
-    pub(crate) fn may_need_reaping(mut self, is_map: bool) -> bool {
+    pub(crate) fn may_need_reaping(mut self, has_items: bool) -> bool {
         if self.values == 0 || self.expiring > 0 {
             return true;
         }
-        if !is_map || self.wholes == self.dots {
+        if !has_items || self.wholes == self.dots {
             // Under a leader, all writers but one are dead.
             return self.values < self.dots || self.writers > GARBAGE_MARKED;
         }
         let living = self.fields + self.actor_counts.len();
-        if living != self.values || living + self.receipts < self.dots {
-            // It has a provisional increment or a baseline.
+        if living != self.values || living + self.receipts + self.expiry_entries.min(1) < self.dots {
+            // It has a provisional increment, a baseline, or an expiry entry that may have outlasted its items.
             return true;
         }
         self.actor_counts.sort_unstable();
@@ -99,9 +100,13 @@ impl<'a> Outline<'a> {
             1 => self.actor_counts.push(name),
             4 => self.receipts += 1,
             5 => self.wholes += 1,
+            6 => {
+                self.expiry_entries += 1;
+                self.expiring += usize::from(!bytes.starts_with(&u64::MAX.to_be_bytes()));
+            }
             _ => {}
         }
-        let length = *[8, SUM_BYTES, SUM_BYTES, 16, 0, 0].get(usize::from(part))?;
+        let length = *[8, SUM_BYTES, SUM_BYTES, 16, 0, 0, 17].get(usize::from(part))?;
         bytes.split_off(..length).map(drop)
     }
 }

@@ -79,6 +79,24 @@ pub enum Part {
     Receipt,
     /// The value of the payload is the state of a whole map, as a leader writes it.
     Whole,
+    /// Until when the items of one generation of a Redis key show.
+    Expiry(Expiry),
+}
+
+/// The time to live of one generation of a Redis key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Expiry {
+    /// When it was chosen, as in [`Kind::Timed`]. It is 0 if nobody chose it, and so loses to any that was.
+    pub time: u64,
+    /// In milliseconds since 1970; `u64::MAX` is never.
+    pub until_ms: u64,
+    /// Whether the generation was ever stored without a time to live.
+    pub was_endless: bool,
+}
+
+impl Expiry {
+    /// That of a generation for which nobody has chosen one.
+    pub(crate) const NONE: Expiry = Expiry { time: 0, until_ms: u64::MAX, was_endless: true };
 }
 
 /// How far a per-actor count has come.
@@ -179,6 +197,12 @@ impl Item {
             }
             Part::Receipt => out.put_u8(4),
             Part::Whole => out.put_u8(5),
+            Part::Expiry(Expiry { time, until_ms, was_endless }) => {
+                out.put_u8(6);
+                out.put_u64(until_ms);
+                out.put_u64(time);
+                out.put_u8(was_endless.into());
+            }
         }
     }
 
@@ -191,6 +215,7 @@ impl Item {
             3 => Part::Provisional { amount: r.u64()?.cast_signed(), at: Time(r.u64()?) },
             4 => Part::Receipt,
             5 => Part::Whole,
+            6 => Part::Expiry(Expiry { until_ms: r.u64()?, time: r.u64()?, was_endless: r.flag()? }),
             _ => return Err(Malformed("unknown kind of item")),
         };
         Ok(Item { name, update_hash, part })

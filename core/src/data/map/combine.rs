@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::apply::IMPORTED;
+use super::is_expiry;
 use super::{Baselines, actor_count_of, checkpoint, expiry, items, payload};
 use crate::base::id::{Incarnation, RequestId};
 use crate::base::planted::{Bug, planted};
@@ -20,16 +21,43 @@ const GARBAGE_FREE: usize = 8;
 /// The shares of each counter and expiry.
 type Groups<'a> = BTreeMap<(&'a Bytes, u64), Vec<(Dot, &'a Payload)>>;
 
+/// Says until when an item is needed.
+struct Lifetimes<'a> {
+    baselines: Baselines,
+    /// The names of the fields and shares of a Redis key. Each begins with the name of its expiry entry.
+    names: BTreeSet<&'a Bytes>,
+}
+
+impl Lifetimes<'_> {
+    fn of(state: &State) -> Lifetimes<'_> {
+        let (baselines, is_redis) = (Baselines::of(state), state.dots().any(|(_, payload)| is_expiry(payload)));
+        let living = items(state).take_while(|_| is_redis).filter(|(_, payload, _)| baselines.lives_until(payload) > 0);
+        Lifetimes { names: living.map(|(_, _, item)| &item.name).collect(), baselines }
+    }
+
+    /// An expiry entry is needed for as long as its generation has items.
+    fn until(&self, payload: &Payload) -> u64 {
+        let has_items = |item: &Item| {
+            self.names.range::<&Bytes, _>(&item.name..).next().is_some_and(|name| name.starts_with(&item.name))
+        };
+        if is_expiry(payload) && payload.item().is_some_and(has_items) {
+            u64::MAX
+        } else {
+            self.baselines.lives_until(payload)
+        }
+    }
+}
+
 /// From when on a map is worth a round, by the wall clock: when nothing lives, an item has expired, a
 /// provisional increment can join a per-actor count, or much is useless. `garbage_max`: so many useless
 /// dots and writers are always enough.
 pub(crate) fn reapable_at(state: &State, garbage_max: usize) -> Option<u64> {
-    let baselines = Baselines::of(state);
-    let lives = || state.dots().map(|(_, payload)| baselines.lives_until(payload)).filter(|until_ms| *until_ms > 0);
+    let lifetimes = Lifetimes::of(state);
+    let lives = || state.dots().map(|(_, payload)| lifetimes.until(payload)).filter(|until_ms| *until_ms > 0);
     let Some(first_end_ms) = lives().min() else { return Some(0) };
     let (mut useful, writers) = (lives().count(), writers_with_dots(state).len());
     let mut garbage = state.dots().count() - useful + state.writer_count() - writers;
-    for shares in groups(state, &baselines).into_values() {
+    for shares in groups(state, &lifetimes.baselines).into_values() {
         let actor_counts = shares.iter().filter(|(_, payload)| actor_count_of(payload).is_some()).count();
         if (1..shares.len()).contains(&actor_counts) {
             return Some(0);
@@ -49,10 +77,10 @@ pub(crate) fn is_wasteful(garbage: usize, useful: usize, garbage_max: usize) -> 
 /// Whether a round would take a fifth off a busy map, and `least` dots and writers more. `old` covers what the map knew
 /// `reapAfter` ago. The shares of those who have written since do not count, because they would be back at once.
 pub(crate) fn is_worth_a_pause(state: &State, old: &Context, least: usize) -> bool {
-    let baselines = Baselines::of(state);
+    let lifetimes = Lifetimes::of(state);
     let is_idle = |dot: Dot| old.covers(Dot { counter: state.top(dot.actor), ..dot });
-    let mut useful = state.dots().filter(|(_, payload)| baselines.lives_until(payload) > 0).count();
-    for shares in groups(state, &baselines).into_values() {
+    let mut useful = state.dots().filter(|(_, payload)| lifetimes.until(payload) > 0).count();
+    for shares in groups(state, &lifetimes.baselines).into_values() {
         if shares.iter().any(|(_, payload)| actor_count_of(payload).is_some()) {
             useful -= shares.iter().filter(|(dot, _)| is_idle(*dot)).count().saturating_sub(1);
         }
@@ -83,8 +111,8 @@ pub(crate) fn final_retries(state: &State) -> Vec<(Dot, &Payload)> {
 
 /// What a reader makes of a state that all members have granted. `expired_ms`: the time that has passed for all.
 pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> State {
-    let baselines = Baselines::of(state);
-    let lives = |payload: &Payload| baselines.lives_until(payload) > expired_ms;
+    let lifetimes = Lifetimes::of(state);
+    let lives = |payload: &Payload| lifetimes.until(payload) > expired_ms;
     let old = checkpoint::read(state);
     // The dedup records of a busy map would go with its record, and retries of its last updates may still come.
     if !state.dots().any(|(_, payload)| lives(payload)) && (old.is_none() || planted(Bug::BusyMapRemoved)) {
@@ -94,26 +122,28 @@ pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> Sta
     let number = if planted(Bug::CombinedDotPerReader) { reader.0 } else { 0 };
     // No node has a boot 0.
     let actor = Actor { incarnation: Incarnation(hash), epoch: Epoch { boot: 0, number } };
-    next.retain(|_, payload| baselines.lives_until(payload) > 0);
+    next.retain(|_, payload| lifetimes.until(payload) > 0);
     // Expired counters take their dots too, or two rounds could give one dot to different counters.
-    for ((name, until_ms), mut shares) in groups(state, &baselines) {
+    for ((name, until_ms), mut shares) in groups(state, &lifetimes.baselines) {
         if let Some(old) = old.as_ref().filter(|_| !planted(Bug::YoungProvisionalsCombined)) {
             shares.retain(|(dot, payload)| actor_count_of(payload).is_some() || old.covers(*dot));
         }
         // A remove between grant and drop leaves a baseline for this per-actor count, and so kills the new one.
         let Some(first) = shares.iter().find_map(|(_, payload)| actor_count_of(payload)) else { continue };
-        if shares.len() == 1 && !baselines.0.contains_key(&first.start) {
+        if shares.len() == 1 && !lifetimes.baselines.0.contains_key(&first.start) {
             continue;
         }
         let dot = Dot { actor, counter: next.top(actor) + 1 };
         let start = if planted(Bug::CombinedActorCountStartsAnew) { dot } else { first.start };
-        let total =
-            shares.iter().filter_map(|(_, payload)| baselines.share(payload.item()?)).fold(0, i64::wrapping_add);
+        let total = shares
+            .iter()
+            .filter_map(|(_, payload)| lifetimes.baselines.share(payload.item()?))
+            .fold(0, i64::wrapping_add);
         let item = Item { name: name.clone(), update_hash: 0, part: Part::ActorCount(Sum { start, total, ..first }) };
         next.add(dot, payload(RequestId(hash.into()), item, Bytes::new(), expiry(until_ms)));
         combined.extend(shares.iter().map(|(dot, _)| *dot));
     }
-    next.retain(|dot, payload| !combined.contains(&dot) && payload.lives(expired_ms));
+    next.retain(|dot, payload| !combined.contains(&dot) && (payload.lives(expired_ms) || is_expiry(payload)));
     // A reader that missed the round would give forgotten items back, without whatever had made them dead.
     let witness = if planted(Bug::CombiningForgetsWriters) { &next } else { state };
     let dots = witness.dots().filter(|(_, payload)| !planted(Bug::ForgetsWritersWithDots) || lives(payload));

@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 
+use super::is_expiry;
 use super::{Author, Entry, Refusal, Update, entries, expiry, part_of, payload};
 use crate::base::config::Limits;
 use crate::base::id::{Incarnation, RequestId};
@@ -39,9 +40,10 @@ pub(crate) fn updated(state: &State, update: &Update, author: Author, limits: &L
     Ok(wrap(applied.state, author.request, author.update_hash, author.wall_ms))
 }
 
-/// What replaces `expired`, if that holds a map.
+/// What replaces `expired`, if that holds a map. Nothing remains of a Redis key.
 pub(crate) fn after_expiry(expired: &Payload, request: RequestId, wall_ms: u64) -> Option<Payload> {
-    Some(wrap(unwrap(expired), request, expired.item()?.update_hash, wall_ms))
+    let map = Some(unwrap(expired)).filter(|map| !map.dots().any(|(_, payload)| is_expiry(payload)));
+    Some(wrap(map.unwrap_or_default(), request, expired.item()?.update_hash, wall_ms))
 }
 
 fn unwrap(payload: &Payload) -> State {
@@ -52,6 +54,11 @@ fn unwrap(payload: &Payload) -> State {
 fn wrap(mut map: State, request: RequestId, update_hash: u64, wall_ms: u64) -> Payload {
     map.retain(|_, payload| payload.lives(wall_ms));
     let first_end_ms = map.dots().map(|(_, payload)| payload.lives_until()).min();
-    let item = Item { name: Bytes::new(), update_hash, part: first_end_ms.map_or(Part::Receipt, |_| Part::Whole) };
-    payload(request, item, map.encode(), first_end_ms.and_then(expiry))
+    enclose(first_end_ms.map(|_| &map), request, update_hash, first_end_ms.and_then(expiry))
+}
+
+/// The one value that holds `state`, or a tombstone without it.
+pub(crate) fn enclose(state: Option<&State>, request: RequestId, update_hash: u64, expires_ms: Option<u64>) -> Payload {
+    let item = Item { name: Bytes::new(), update_hash, part: state.map_or(Part::Receipt, |_| Part::Whole) };
+    payload(request, item, state.map(State::encode).unwrap_or_default(), expires_ms)
 }

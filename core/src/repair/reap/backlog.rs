@@ -20,6 +20,7 @@ use crate::base::timers::Timers;
 use crate::data::causality::{Actor, State};
 use crate::data::map;
 use crate::data::record::Record;
+use crate::data::redis;
 use crate::data::winner::winner;
 
 /// The most by which one look at the clock makes keys older.
@@ -185,6 +186,9 @@ impl Backlog {
     fn reapable_at(&self, place: &[u8], state: &State) -> Option<u64> {
         if Key::is_map_at(place) && !self.is_leader_mode() && !state.is_empty() {
             return map::reapable_at(state, self.settings.dead_writers_max);
+        }
+        if Key::is_redis_at(place) && !self.is_leader_mode() && !state.is_empty() {
+            return redis::reap::reapable_at(state, self.settings.dead_writers_max);
         }
         let (mut dead, mut next) = (0, None);
         for (_, dies_ms) in self.deaths(state) {

@@ -9,6 +9,7 @@ use crate::base::store::{Found, StoreError};
 use crate::data::index::walk;
 use crate::data::map;
 use crate::data::record::Stored;
+use crate::data::redis;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::lead;
 use crate::serve::replica::{Replica, load};
@@ -100,7 +101,8 @@ impl Reaping {
         let deaths = state.writers().map(|(_, dies_ms)| dies_ms);
         let expires_ms = deaths.filter(|dies_ms| *dies_ms <= replica.shared.wall_ms()).max().unwrap_or(0);
         let expires_ms = if is_leaderless_map(replica.shared, &key) {
-            map::expired_by(&state, replica.shared.wall_ms())
+            let expired_by = if key.is_redis() { redis::reap::expired_by } else { map::expired_by };
+            expired_by(&state, replica.shared.wall_ms())
         } else {
             expires_ms
         };

@@ -135,7 +135,7 @@ impl Reaping {
         }
         for entry in walk(store, 0..=u64::MAX) {
             if let Found::Whole(head) = store.head(entry.id)?
-                && Key::from_storage_key(&head.key).is_some_and(|key| key.is_map())
+                && Key::from_storage_key(&head.key).is_some_and(|key| key.has_items())
             {
                 return Ok(());
             }

@@ -5,7 +5,7 @@ use crate::base::id::Key;
 use crate::data::causality::Context;
 use crate::data::minting::{COUNTER_MAX, Minting};
 use crate::placement::chain::{LEVEL, MAP_LEVEL};
-use crate::serve::maps;
+use crate::serve::{maps, redis};
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Intent, Put};
 
@@ -29,10 +29,11 @@ pub(super) fn check_put(shared: &Shared, minting: &Minting, put: &mut Put) -> Re
     check_key(limits, &put.key)?;
     let bytes = put.value.as_ref().map_or(0, |v| v.len() as u64);
     let bytes_max = u64::from(limits.value_bytes_max);
-    if bytes > bytes_max && put.intent != Intent::Update {
+    if bytes > bytes_max && !put.key.has_items() {
         return Err(Failure::TooLarge { what: "the value".to_owned(), bytes, bytes_max });
     }
     maps::check(shared, put)?;
+    redis::check(shared, put)?;
     // A setting that comes with an upgrade must not stop all puts until the last node has it.
     if put.is_timed && shared.member_below(MAP_LEVEL).is_some() {
         put.is_timed = false;

@@ -67,6 +67,11 @@ impl Forwards {
         self.ops.contains_key(&op)
     }
 
+    /// Whether `peer` has yet to answer one.
+    pub(crate) fn waits_for(&self, peer: Incarnation) -> bool {
+        self.ops.values().any(|op| op.to == peer)
+    }
+
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
         self.ops.values().map(|op| &op.key)
     }
@@ -166,7 +171,7 @@ impl Node {
             return self.lead.put(&mut replica!(self, store), &mut self.forwards, origin, put, deadline);
         }
         let partition = self.shared.partition_of(&put.key);
-        if matches!(self.route(partition), Route::Here(_)) || planted(Bug::ForwardsTwice) {
+        if matches!(self.route(partition), Route::Here(_)) || put.key.is_redis() || planted(Bug::ForwardsTwice) {
             return self.route_put(store, origin, put, context, deadline);
         }
         // The sender has reached no primary, so this node stands in although it might reach one.
@@ -243,6 +248,7 @@ impl Node {
         let Some(forward) = self.forwards.ops.get_mut(&op) else { return };
         let partition = forward.key.partition(self.shared.settings.cluster.partitions);
         let (needed, to, deadline) = (forward.needed, forward.to, forward.deadline);
+        let is_transaction = forward.key.is_redis() && forward.task.is_none();
         let is_alive = self.shared.peers.answered_at(to) > forward.sent;
         let probed = std::mem::replace(&mut forward.probed, (!is_alive).then_some(now));
         if is_alive {
@@ -257,7 +263,8 @@ impl Node {
             let silent: Vec<Incarnation> = self.reachable_owners(partition).filter(is_silent).collect();
             silent.into_iter().for_each(|owner| self.shared.peers.suspect(&mut self.shared.outbox, owner));
         }
-        if !self.shared.peers.is_reachable(to) {
+        // Nobody may repeat a transaction, so its client is better off if it waits for a slow owner.
+        if !self.shared.peers.is_reachable(to) && !is_transaction {
             return self.fail_forward(op, lost(needed, false));
         }
         if !is_alive {

@@ -18,6 +18,7 @@
 mod ask;
 mod damage;
 mod repair;
+mod reply;
 mod reserve;
 mod restart;
 
@@ -32,14 +33,14 @@ use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, Evidence};
 use crate::data::causality::State;
-use crate::data::map;
 use crate::data::record::state_hash;
 use crate::node::Node;
 use crate::serve::quorum::Quorum;
+use crate::serve::redis;
 use crate::serve::replica::replica;
 use crate::serve::watch;
 use crate::shared::Shared;
-use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Reply};
+use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode};
 use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
@@ -107,6 +108,17 @@ pub(crate) struct FetchOp {
 impl FetchOp {
     fn is_monotonic(&self) -> bool {
         matches!(self.reader, Reader::Client { is_monotonic: true, .. })
+    }
+
+    pub(crate) fn ordered_partition(&self) -> Option<PartitionId> {
+        matches!(&self.reader, Reader::Put(start) if redis::is_ordered(&start.put)).then_some(self.partition)
+    }
+
+    /// Whether its answers lack one that it cannot do without. A put mints on this node's record. Fallbacks alone
+    /// would call a Redis key missing, and RESP has no way to say that the answer is not strict.
+    fn lacks_owner(&self, me: Incarnation) -> bool {
+        let lacks_any = self.key.is_redis() && self.shown.is_empty() && !planted(Bug::RedisReadWithoutOwner);
+        lacks_any || (matches!(self.reader, Reader::Put(_)) && self.damage.owners.contains(&me))
     }
 
     fn is_watched(&self) -> bool {
@@ -188,6 +200,7 @@ impl Node {
         get: Get,
     ) -> Result<(), StoreError> {
         let r = check_key(self.shared.settings.cluster.limits, &get.key)
+            .and_then(|()| redis::check_members(&self.shared, &get.key))
             .and_then(|()| self.shared.quorum_of("r", get.r, self.shared.settings.cluster.read_quorum));
         let r = match r {
             Ok(r) => r,
@@ -376,9 +389,7 @@ impl Node {
         let Some(op) = self.fetches.get_mut(&id) else { return Ok(()) };
         if matches!(op.phase, Phase::Asking) {
             op.count_idle(now, late_after_ms);
-            // A put mints on this node's record.
-            let lacks_own = matches!(op.reader, Reader::Put(_)) && op.damage.owners.contains(&self.shared.me());
-            if op.quorum.is_reached() && !lacks_own {
+            if op.quorum.is_reached() && !op.lacks_owner(self.shared.me()) {
                 if matches!(op.reader, Reader::Put(_)) {
                     return self.end_fetch(id).map_or(Ok(()), |op| self.begin_put(store, op));
                 }
@@ -438,22 +449,9 @@ impl Node {
     }
 
     fn answer(&mut self, token: u64, release: Release, key: &Key, fold: &State, achieved: Achieved) {
-        let wall_ms = self.shared.wall_ms();
-        self.watches.on_fold(token, fold, wall_ms);
-        if key.is_map() {
-            let reply = Reply::Map { entries: map::entries(fold, wall_ms), achieved, was_applied: false, by: None };
-            return self.shared.respond(Origin::Client(token), release, Ok(reply));
-        }
-        let mut siblings = fold.live(wall_ms);
-        let hides =
-            || self.shared.settings.buckets.get(key.bucket()).is_some_and(|b| b.conflicts != Default::default());
-        if planted(Bug::ReadGoesBySetting) && !hides() {
-            siblings = fold.dots().map(|(_, payload)| payload.clone()).filter(|p| p.lives(wall_ms)).collect();
-        }
-        let context = fold.context();
-        let context =
-            if context.0.is_empty() { bytes::Bytes::new() } else { context.to_token(self.shared.cluster_id(), key) };
-        self.shared.respond(Origin::Client(token), release, Ok(Reply::Get { siblings, context, achieved, by: None }));
+        self.watches.on_fold(token, fold, self.shared.wall_ms());
+        let reply = reply::shown(&self.shared, key, fold, achieved);
+        self.shared.respond(Origin::Client(token), release, Ok(reply));
     }
 
     fn fail_fetch(&mut self, id: u64, failure: Failure) {

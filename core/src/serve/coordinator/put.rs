@@ -31,12 +31,13 @@ use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut, Earlier, Evidence};
 use crate::data::causality::{Actor, Context, Kind, State};
-use crate::data::map;
-use crate::data::record::Record;
+use crate::data::redis::Outcome;
 use crate::node::Node;
 use crate::serve::admission::Verdict;
 use crate::serve::maps;
+use crate::serve::maps::Written;
 use crate::serve::quorum::Quorum;
+use crate::serve::redis;
 use crate::serve::replica::{Local, applied_here, replica};
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
@@ -46,6 +47,7 @@ use reads::Reads;
 
 const BLIND_DELETE: &str = "context: it is empty, so this delete would leave the value that the key has; \
     send the context of a get, or INTENT_OVERWRITE_ALL to delete whatever is there";
+const HANDOVER: &str = "it waits for the last first owner of the key to finish";
 
 /// A put that has been checked, with its deadline and our role in it.
 #[derive(Clone, Debug)]
@@ -61,12 +63,14 @@ pub(crate) struct PutStart {
     /// that have followed its retry.
     began_ms: u64,
     pub(crate) reads: Reads,
+    /// What has become of its transaction, once that has run.
+    outcome: Option<Outcome>,
 }
 
 impl PutStart {
     pub(super) fn new(shared: &Shared, origin: Origin, put: Put, context: Context, role: Role, deadline: Time) -> Self {
         let (began_ms, reads) = (shared.wall_ms(), Reads::default());
-        PutStart { origin, put, context, role, deadline, is_read_strict: true, began_ms, reads }
+        PutStart { origin, put, context, role, deadline, is_read_strict: true, began_ms, reads, outcome: None }
     }
 
     /// Whether this is a delete that covers only its context, and has none.
@@ -74,11 +78,14 @@ impl PutStart {
         self.put.value.is_none() && self.put.intent == Intent::WithContext && self.context.0.is_empty()
     }
 
-    /// The answer to a delete that had nothing to do. It rests only on its coordinator, `me`.
+    /// The answer to a delete or a transaction that had nothing to do. It rests only on its coordinator, `me`.
     fn reply_without_write(&self, me: Incarnation) -> Reply {
         let (primaries, is_strict) = (u32::from(self.role == Role::Primary), self.is_read_strict);
         let achieved = Achieved { primaries, fallbacks: 1 - primaries, is_strict, nodes: vec![me] };
-        Reply::Put { context: Default::default(), siblings: 0, achieved, was_applied: false, by: None }
+        match self.outcome.clone() {
+            Some(outcome) => Reply::Redis { outcome, achieved, by: None },
+            None => Reply::Put { context: Default::default(), siblings: 0, achieved, was_applied: false, by: None },
+        }
     }
 }
 
@@ -115,7 +122,11 @@ impl Node {
         context: Context,
         deadline: Time,
     ) -> Result<(), StoreError> {
-        match self.route(self.shared.partition_of(&put.key)) {
+        let route = match put.key.is_redis() {
+            true => self.handover.route(&mut self.shared, &self.admission, origin, &put),
+            false => self.route(self.shared.partition_of(&put.key)),
+        };
+        match route {
             Route::Here(role) => {
                 self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline))?
             }
@@ -123,6 +134,7 @@ impl Node {
                 self.shared.respond(origin, Release::Now, Err(Failure::NotResponsible))
             }
             Route::Forward(to) => self.forwards.send_put(&mut self.shared, origin, put, to, deadline),
+            Route::Later => self.shared.respond(origin, Release::Now, Err(Failure::NotReady(HANDOVER.to_owned()))),
             Route::Nowhere => self.shared.respond(origin, Release::Now, Err(unsent(&put))),
         }
         Ok(())
@@ -264,6 +276,9 @@ impl Node {
             self.shared.respond(start.origin, Release::Now, Err(failure));
             return Ok(());
         }
+        if start.put.key.is_redis() {
+            return self.put_items(store, start, seen, local);
+        }
         let (write, held) = ((&start.put, &start.context), &local.record.state);
         let allowed = self.quotas.check(&self.shared, write, held, seen);
         let verdict = allowed.and_then(|()| self.admission.check_write(&self.shared, write, held, seen));
@@ -279,7 +294,7 @@ impl Node {
         let wall_ms = self.shared.wall_ms();
         let (live, live_seen) = (local.record.state.live_count(wall_ms) as u32, seen.live_count(wall_ms) as u32);
         match start.put.intent {
-            Intent::Update => return self.put_update(store, start, seen, local),
+            Intent::Update | Intent::Transaction => return self.put_items(store, start, seen, local),
             Intent::WithContext => {}
             Intent::AddSibling | Intent::Import => start.context = Context::default(),
             Intent::CreateOnly if live.max(live_seen) > 0 => {
@@ -325,55 +340,33 @@ impl Node {
         self.replicate(store, start, &record.state, encoded, None)
     }
 
-    /// Writes the update of a map and replicates it. The arguments are those of [`Node::put_minted`].
-    fn put_update(
+    /// Writes the update of a map or the transaction of a Redis key, and replicates it. The arguments are those of
+    /// [`Node::put_minted`].
+    fn put_items(
         &mut self,
         store: &mut dyn Store,
         start: PutStart,
         seen: &State,
-        mut local: Local,
+        local: Local,
     ) -> Result<(), StoreError> {
-        let (key, is_fallback) = (start.put.key.clone(), start.role == Role::Fallback);
-        if is_fallback {
-            let before = local.record.state.payloads();
-            local.record.state.merge(seen);
-            let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
-            self.covered.remember(store, &key, before, &local.record.state);
-            replica!(self, store).settle(&key, &mut local.record.state)?;
-        } else {
-            local = replica!(self, store).merge_data(&key, local, seen)?;
-        }
-        let actor = self.minting.actor_for(&key, &local.record, is_fallback);
-        let provisional_clock = self.reaping.provisional_clock(&self.shared, &key);
-        let author = maps::author(&self.shared, &start.put, actor, provisional_clock, start.began_ms);
-        let limits = &self.shared.settings.cluster.limits;
-        let applied = maps::update_of(&start.put).and_then(|update| {
-            map::apply(&local.record.state, &update, author, limits).map_err(|refusal| maps::failure(refusal, limits))
-        });
-        let applied = match applied {
-            Ok(applied) => applied,
-            Err(failure) => {
-                let failure = if start.put.is_retry { failure.with_unknown_outcome() } else { failure };
-                self.shared.respond(start.origin, Release::AfterSync, Err(failure));
-                return Ok(());
+        let (put, role) = (&start.put, start.role);
+        let clocks = (self.reaping.provisional_clock(&self.shared, &put.key), start.began_ms);
+        let local = maps::merge_read(&mut replica!(self, store), &put.key, role, local, seen)?;
+        let written = match put.intent {
+            Intent::Transaction => redis::write(&mut replica!(self, store), put, local),
+            _ => maps::write(&mut replica!(self, store), put, role, local, clocks),
+        };
+        let answer = match written {
+            Ok(Written { copy: Some((state, encoded)), outcome }) => {
+                return self.replicate(store, PutStart { outcome, ..start }, &state, encoded, None);
             }
+            Ok(Written { copy: None, outcome }) => {
+                Ok(PutStart { outcome, ..start.clone() }.reply_without_write(self.shared.me()))
+            }
+            Err(failure) => Err(if put.is_retry { failure.with_unknown_outcome() } else { failure }),
         };
-        let events = [
-            (!is_fallback && local.record.own_epoch != Some(actor.epoch), Event::FreshEpoch),
-            (applied.has_added_provisionals, Event::ProvisionalAdded),
-            (applied.has_lacked_space, Event::ProvisionalsFull),
-        ];
-        events.into_iter().filter(|(is, _)| *is).for_each(|(_, event)| self.shared.outbox.observe(event));
-        self.minting.recent.insert(start.put.request);
-        let record = Record { own_epoch: Some(actor.epoch), state: applied.state };
-        self.covered.remember(store, &key, local.record.state.dots(), &record.state);
-        let encoded = if is_fallback {
-            self.minting.fallback.set(&key, actor.epoch, record.state.top(actor));
-            record.state.encode()
-        } else {
-            replica!(self, store).save(&key, local.hash, &record).state
-        };
-        self.replicate(store, start, &record.state, encoded, None)
+        self.shared.respond(start.origin, Release::AfterSync, answer);
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 //! Follows ABD (JACM 1995) for reads.
 //!
 //! - A put of a key that this leader wrote last begins with the decision, because nobody can know more.
-//!   It reads all the same if its retry may have come before it (`lineage`). An update always reads.
+//!   It reads all the same if its retry may have come before it (`lineage`). An update or a transaction always reads.
 //! - Reads, refusals and recognised retries show a winner. A majority must hold it before they are
 //!   answered. That also holds before a put replaces it, because the put notes it as done.
 //!
@@ -29,10 +29,12 @@ use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut, Earlier, Evidence};
 use crate::data::causality::{Payload, State};
 use crate::data::record::state_hash;
+use crate::data::redis::Outcome;
 use crate::data::winner::winner;
 use crate::serve::replica::{Replica, applied_here};
 use crate::shared::Shared;
-use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put};
+use crate::shared::effect::Reply;
+use crate::shared::effect::{Achieved, Event, Failure, Origin, Put};
 use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
@@ -51,6 +53,8 @@ enum Answer {
     Written {
         was_applied: bool,
     },
+    /// What has become of its transaction.
+    Ran(Outcome),
     Refused(Failure),
     /// Nothing yet: its put replaces the winner next.
     GoOn,
@@ -119,7 +123,7 @@ impl Lead {
         if let What::Put(put, expected) = &task.what
             && (self.own.contains(&task.key) || planted(Bug::LeaderTrustsItsDisk))
             && !put.is_retry
-            && put.intent != Intent::Update
+            && !put.key.has_items()
             && (*expected == Expected::Anything || tombstone_for(replica.shared, &local.record.state).is_none())
             && !self.may_follow_its_retry(replica, put, *expected, &local.record.state)
             && refusal(put, *expected, &local.record.state).is_none()
@@ -332,6 +336,7 @@ impl Lead {
             // A value that had not expired at the decision has no tombstone, so it is still shown.
             Answer::Shown { wall_ms } => Ok(answer::shown(&task.key, state, wall_ms, cluster, achieved)),
             Answer::Written { was_applied } => Ok(answer::written(&task, state, was_applied, cluster, achieved)),
+            Answer::Ran(outcome) => Ok(Reply::Redis { outcome, achieved, by: None }),
             Answer::Refused(failure) => Err(failure),
             Answer::Expire(tombstone) => {
                 let Some((task, local)) = self.load_or_park(replica, task)? else { return Ok(()) };

@@ -49,8 +49,13 @@ impl Plan {
     pub(crate) fn new(store: &dyn Store, ask: &ListAsk, q: u32) -> Plan {
         let buckets = ask.filter.bucket.clone().map(|name| [Key::map(name.clone(), "").bucket().clone(), name]);
         let labels = buckets.map(|buckets| buckets.map(|bucket| store.label(&bucket)));
-        let has_label =
-            |label| labels.is_none_or(|[maps, values]| label == values || (label == maps && !ask.filter.omits_maps));
+        let redis = ask.filter.bucket.as_ref().filter(|_| !ask.filter.omits_redis);
+        let redis = redis.map(|name| store.label(Key::redis(name, "").bucket()));
+        let has_label = |label| {
+            labels.is_none_or(|[maps, values]| {
+                label == values || (label == maps && !ask.filter.omits_maps) || Some(label) == redis
+            })
+        };
         let (first, last) = positions(partition_range(ask.partition, q)).into_inner();
         let (mut picks, mut count, mut bytes) = (Vec::new(), 0, 0);
         let (mut passed, mut here) = (None, None);

@@ -177,6 +177,6 @@ fn items(reply: &Reply) -> Vec<Item> {
     match reply {
         Reply::Get { siblings, .. } => siblings.iter().map(of_value).collect(),
         Reply::Map { entries, .. } => entries.iter().map(of_entry).collect(),
-        Reply::Put { .. } => Vec::new(),
+        Reply::Put { .. } | Reply::Redis { .. } => Vec::new(),
     }
 }

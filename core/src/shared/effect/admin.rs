@@ -6,6 +6,7 @@ use bytes::Bytes;
 use crate::base::id::{Incarnation, Key};
 use crate::data::causality::{Payload, State};
 use crate::data::map::{self, Entry};
+use crate::data::redis;
 use crate::data::winner;
 
 /// A time in which a node deletes nothing.
@@ -41,6 +42,10 @@ pub struct Filter {
     pub omits_values: bool,
     /// Whether maps are left out.
     pub omits_maps: bool,
+    /// Whether Redis keys are left out.
+    pub omits_redis: bool,
+    /// Whether all others are.
+    pub only_redis: bool,
 }
 
 impl Filter {
@@ -49,6 +54,7 @@ impl Filter {
         key.key().starts_with(&self.prefix)
             && self.bucket.as_ref().is_none_or(|bucket| *bucket == key.bucket_name())
             && !(self.omits_maps && key.is_map())
+            && if key.is_redis() { !self.omits_redis } else { !self.only_redis }
     }
 }
 
@@ -69,12 +75,15 @@ pub enum Shown {
     Values(Vec<Payload>),
     /// The fields and counters of a map.
     Entries(Vec<Entry>),
+    /// The value of a Redis key, if it exists.
+    Redis(Option<redis::Value>),
 }
 
 impl Shown {
     /// What a read at `wall_ms` shows of the `state` of `key`. `is_leader_mode`: whether the cluster has a leader.
     pub fn of(key: &Key, state: &State, is_leader_mode: bool, wall_ms: u64) -> Shown {
         match (key.is_map(), is_leader_mode) {
+            _ if key.is_redis() => Shown::Redis(redis::read(state, is_leader_mode, wall_ms).value),
             (false, false) => Shown::Values(state.live(wall_ms)),
             (false, true) => Shown::Values(winner::live(state, wall_ms)),
             (true, false) => Shown::Entries(map::entries(state, wall_ms)),
@@ -87,6 +96,7 @@ impl Shown {
         match self {
             Shown::Values(values) => values.is_empty(),
             Shown::Entries(entries) => entries.is_empty(),
+            Shown::Redis(value) => value.is_none(),
         }
     }
 }

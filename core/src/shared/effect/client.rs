@@ -7,6 +7,7 @@ use crate::base::id::{Incarnation, Key, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Kind, Payload};
 use crate::data::map::{Entry, Update};
+use crate::data::redis::{Outcome, Transaction};
 
 /// A client request. A quorum or timeout of 0 means the cluster's default.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,8 +39,9 @@ impl Request {
         if let Request::Put(put) = self {
             put.w = bucket.write_quorum.filter(|_| put.w == 0).unwrap_or(put.w);
             // A put that asks for a sibling gets one. So an import can restore siblings, and replaces nothing.
-            let may_replace =
-                put.value.is_some() && !matches!(put.intent, Intent::AddSibling | Intent::Import | Intent::Update);
+            let may_replace = put.value.is_some()
+                && !matches!(put.intent, Intent::AddSibling | Intent::Import)
+                && !put.key.has_items();
             put.is_timed = bucket.conflicts == Conflicts::LastWriteWins && may_replace;
         }
     }
@@ -104,6 +106,8 @@ pub enum Intent {
     Update,
     /// Adds a sibling, also beyond their limit, as a merge may have done before the export.
     Import,
+    /// Runs commands on a Redis key, after it has read R replicas. The value of the put is an encoded [`Transaction`].
+    Transaction,
 }
 
 /// A write.
@@ -136,16 +140,45 @@ pub struct Put {
 }
 
 impl Put {
+    /// The put that runs `transaction` on the Redis key `key`, with the quorums of its bucket.
+    pub fn of_transaction(key: Key, transaction: &Transaction, request: RequestId) -> Put {
+        Put {
+            key,
+            value: Some(transaction.encode()),
+            // Limiters set their window only where they find no time to live, so there is no default.
+            ttl_ms: Some(0),
+            context: Bytes::new(),
+            intent: Intent::Transaction,
+            request,
+            is_retry: false,
+            is_timed: false,
+            user: Bytes::new(),
+            r: 0,
+            w: 0,
+            timeout_ms: 0,
+        }
+    }
+
+    /// The same transaction at the first owner, where no increment or condition can miss it.
+    pub fn at_first_owner(self) -> Put {
+        Put { value: self.value.map(Transaction::order), ..self }
+    }
+
     /// Whether it reads R replicas in order to replace what they show.
     pub(crate) fn replaces_what_it_finds(&self) -> bool {
-        matches!(self.intent, Intent::CreateOnly | Intent::OverwriteAll | Intent::Update)
+        matches!(self.intent, Intent::CreateOnly | Intent::OverwriteAll | Intent::Update | Intent::Transaction)
             || (self.is_timed && !planted(Bug::PutDoesNotRead))
     }
 
     /// How many bytes it adds; `None` if it only deletes or removes.
     pub(crate) fn bytes_added(&self) -> Option<usize> {
         let value = self.value.as_ref()?;
-        (self.intent != Intent::Update || !Update::only_removes(value)).then_some(value.len())
+        let only_removes = match self.intent {
+            Intent::Update => Update::only_removes(value),
+            Intent::Transaction => Transaction::only_removes(value),
+            _ => false,
+        };
+        (!only_removes).then_some(value.len())
     }
 
     /// When a checked put expires if it is written at `wall_ms`.
@@ -229,20 +262,41 @@ pub enum Reply {
         /// Who answered; `None` in a leaderless cluster.
         by: Option<Box<Answerer>>,
     },
+    /// The answer to a get or a transaction of a Redis key.
+    Redis {
+        /// What was read, or the replies.
+        outcome: Outcome,
+        /// How many nodes took part.
+        achieved: Achieved,
+        /// Who answered; `None` in a leaderless cluster.
+        by: Option<Box<Answerer>>,
+    },
 }
 
 impl Reply {
+    /// How many nodes took part, for the coordinator to fill in.
+    pub(crate) fn achieved_mut(&mut self) -> &mut Achieved {
+        let (Reply::Get { achieved, .. }
+        | Reply::Put { achieved, .. }
+        | Reply::Map { achieved, .. }
+        | Reply::Redis { achieved, .. }) = self;
+        achieved
+    }
+
     /// How many nodes took part.
     pub fn achieved(&self) -> &Achieved {
         match self {
-            Reply::Get { achieved, .. } | Reply::Put { achieved, .. } | Reply::Map { achieved, .. } => achieved,
+            Reply::Get { achieved, .. }
+            | Reply::Put { achieved, .. }
+            | Reply::Map { achieved, .. }
+            | Reply::Redis { achieved, .. } => achieved,
         }
     }
 
     /// Who answered; `None` in a leaderless cluster.
     pub fn by(&mut self) -> &mut Option<Box<Answerer>> {
         match self {
-            Reply::Get { by, .. } | Reply::Put { by, .. } | Reply::Map { by, .. } => by,
+            Reply::Get { by, .. } | Reply::Put { by, .. } | Reply::Map { by, .. } | Reply::Redis { by, .. } => by,
         }
     }
 }

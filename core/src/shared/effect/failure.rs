@@ -2,6 +2,8 @@
 //!
 //! Invariant: a failure is certain only if no attempt of its put was applied, or ever will be.
 
+use crate::base::script::Interrupt;
+
 /// Why a request failed. It has changed nothing, unless [`Failure::maybe_applied`] says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)]
@@ -118,6 +120,15 @@ impl Failure {
             _ => return Failure::InDoubt(Box::new(self)),
         }
         self
+    }
+}
+
+impl From<Interrupt> for Failure {
+    fn from(interrupt: Interrupt) -> Failure {
+        match interrupt {
+            Interrupt::Limit(why) => Failure::InvalidArgument(why),
+            Interrupt::Busy => Failure::OverShare("scripts have had their share of this node's time".to_owned()),
+        }
     }
 }
 

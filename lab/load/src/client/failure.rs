@@ -95,10 +95,14 @@ impl Failed {
     }
 }
 
-/// The message of `error` on one line of limited length, because a server can send any text.
 fn message_of(error: &KvError) -> String {
+    one_line(&error.to_string())
+}
+
+/// `message` on one line of limited length, because a server can send any text.
+pub(super) fn one_line(message: &str) -> String {
     let plain = |c: char| if c.is_control() { ' ' } else { c };
-    error.to_string().chars().take(MESSAGE_CHARS_MAX).map(plain).collect()
+    message.chars().take(MESSAGE_CHARS_MAX).map(plain).collect()
 }
 
 fn silence(code: Code) -> &'static str {

@@ -47,6 +47,9 @@ impl Run {
     /// Makes one attempt, after `earlier` others.
     async fn attempt(&self, planned: &PlannedOp, earlier: u32, is_outcome_unknown: bool, call: &Call<'_>) -> Attempt {
         let request = &self.plan.request;
+        if let Some(pool) = self.pools.get((planned.target + earlier as usize) % self.targets.len().max(1)) {
+            return pool.attempt(call, request.timeout).await;
+        }
         // A request that may go to another node does not wait for a connection.
         let connect_timeout = if request.retry.is_zero() { request.timeout } else { Duration::ZERO };
         let (link, session) = match connected(self.link(planned, earlier as usize), connect_timeout).await {
@@ -124,9 +127,9 @@ impl Call<'_> {
 }
 
 /// The outcome of one attempt.
-struct Attempt {
-    sent: Option<Instant>,
-    result: Result<Answer, Failed>,
+pub(super) struct Attempt {
+    pub(super) sent: Option<Instant>,
+    pub(super) result: Result<Answer, Failed>,
 }
 
 /// The pause after `attempts` attempts. It is zero until every node was asked once, and then grows

@@ -31,6 +31,9 @@ pub struct Request {
     pub retry: Duration,
     /// The number of streams to each node.
     pub connections: usize,
+    /// Whether the requests go to the Redis API, as `GET`, `SET` and `DEL`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub redis: bool,
 }
 
 /// What a get guarantees.
@@ -55,6 +58,7 @@ impl Default for Request {
             timeout: Duration::from_secs(5),
             retry: Duration::ZERO,
             connections: 1,
+            redis: false,
         }
     }
 }
@@ -82,7 +86,11 @@ impl fmt::Display for Request {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let quorum = |count: u32| if count == 0 { "the cluster's".to_owned() } else { count.to_string() };
         let (r, w, seconds) = (quorum(self.r), quorum(self.w), self.timeout.as_secs_f64());
-        write!(out, "{} reads, R {r}, W {w}, timeout {seconds} s, {} a node", self.read_mode, self.streams())?;
+        if self.redis {
+            write!(out, "Redis API, timeout {seconds} s")?;
+        } else {
+            write!(out, "{} reads, R {r}, W {w}, timeout {seconds} s, {} a node", self.read_mode, self.streams())?;
+        }
         match self.retry.as_secs_f64() {
             0.0 => Ok(()),
             seconds => write!(out, ", tried again for {seconds} s"),

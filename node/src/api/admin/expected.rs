@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_core::buckets::Buckets;
 use driftkv_core::config::Mode;
 use driftkv_core::id::Incarnation;
 use driftkv_core::layout::{Layout, Member};
@@ -13,10 +12,10 @@ use driftkv_core::layout::{Layout, Member};
 use driftkv_proto::v1::StartedWith;
 use driftkv_user_io::duration;
 
-use crate::config::{Config, written_bucket};
+use crate::config::{Config, written_bucket, written_database};
 
-/// The longest text about the buckets in a status.
-const BUCKETS_BYTES_MAX: usize = 400;
+/// The longest text about the buckets or the databases in a status.
+const LIST_BYTES_MAX: usize = 400;
 
 /// The settings of this node that a bootstrap must not contradict.
 #[derive(Clone, Debug)]
@@ -113,7 +112,8 @@ pub fn shared_settings(config: &Config) -> BTreeMap<String, String> {
         ("--value-bytes-max", limits.value_bytes_max.to_string()),
         ("--siblings-max", limits.siblings_max.to_string()),
         ("--names-max", limits.names_max.to_string()),
-        ("--bucket", buckets(&config.buckets)),
+        ("--bucket", list(config.buckets.iter().map(written_bucket).collect())),
+        ("--redis-database", list(config.redis.iter().map(written_database).collect())),
         ("--hint-bytes-max", limits.hint_bytes_max.to_string()),
         ("--default-ttl", default_ttl.unwrap_or_default()),
         ("--reap-after", duration::written(config.reap_after_ms)),
@@ -129,12 +129,11 @@ pub fn shared_settings(config: &Config) -> BTreeMap<String, String> {
     settings.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect()
 }
 
-/// The buckets as their flag declares them, in any order alike. Of many, there is only a hash.
-fn buckets(buckets: &Buckets) -> String {
-    let mut all: Vec<String> = buckets.iter().map(written_bucket).collect();
+/// The values of a flag that can be repeated, in any order alike. Of many, there is only a hash.
+fn list(mut all: Vec<String>) -> String {
     all.sort();
     match all.join(";") {
-        text if text.len() <= BUCKETS_BYTES_MAX => text,
+        text if text.len() <= LIST_BYTES_MAX => text,
         text => {
             format!("a list of {} with the hash {:016x}", all.len(), twox_hash::XxHash3_64::oneshot(text.as_bytes()))
         }

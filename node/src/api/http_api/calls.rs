@@ -56,6 +56,7 @@ pub async fn answer(shared: &Shared, operation: &Operation, head: Parts, body: B
     };
     match operation.call {
         Call::Get | Call::GetMap => asked().await?.read().await,
+        Call::GetRedis => asked().await?.read_redis().await,
         Call::Put | Call::Delete => asked().await?.write(body).await,
         Call::List => asked().await?.list().await,
         Call::Update | Call::Clear => asked().await?.update(body).await,
@@ -73,6 +74,16 @@ impl Asked<'_> {
             (None, true) => self.show_map(self.kv.get_map(call, get).await?).await,
             (None, false) => self.show_value(self.kv.get(call, get).await?, wanted).await,
         }
+    }
+
+    async fn read_redis(self) -> Result<Response, Problem> {
+        let get = v1::GetRequest { is_redis: true, ..reading(&self.target) };
+        let (read, key) = (self.kv.get_map(info(self.head), get).await?, key(&self.target));
+        let status = if read.reply.entries.is_empty() { StatusCode::NOT_FOUND } else { StatusCode::OK };
+        if status == StatusCode::NOT_FOUND && !self.wants_json {
+            return Err(Problem::new(status, "NOT_FOUND", "the Redis API has no such key in this bucket"));
+        }
+        reply::json(status, read, &self.reader, |read| json::RedisRead::new(key, read)).await
     }
 
     async fn watch(&self, call: CallInfo, watch: v1::WatchRequest) -> Result<Response, Problem> {
@@ -224,6 +235,7 @@ impl Asked<'_> {
             with_values,
             r,
             with_maps: true,
+            with_redis: true,
             ..Default::default()
         };
         let page = self.kv.list(info(self.head), list).await?;
@@ -244,7 +256,8 @@ impl Asked<'_> {
         let name = key(&self.target);
         let Target { bucket, key, options, ttl_ms, .. } = self.target;
         let options = Some(options);
-        let update = v1::UpdateRequest { bucket, key, changes, clear, request_id, is_retry, options, ttl_ms };
+        let update =
+            v1::UpdateRequest { bucket, key, changes, clear, request_id, is_retry, options, ttl_ms, redis: None };
         let written = self.kv.update(info(self.head), update).await?;
         Ok(match clear && !self.wants_json {
             true => StatusCode::NO_CONTENT.into_response(),
@@ -269,6 +282,7 @@ fn reading(target: &Target) -> v1::GetRequest {
         options: Some(target.options),
         reply_bytes_max: 0,
         max_age_ms: target.max_age_ms,
+        is_redis: false,
     }
 }
 

@@ -10,13 +10,14 @@ use super::Parameter::{
 const KEYS: &str = "/v1/buckets/{bucket}/keys";
 const KEY: &str = "/v1/buckets/{bucket}/keys/{key}";
 const MAP: &str = "/v1/buckets/{bucket}/maps/{key}";
+const REDIS: &str = "/v1/buckets/{bucket}/redis/{key}";
 
 const READS: &[Parameter] = &[R, Mode, MaxAge, Timeout, Base64, Format, Wait];
 const WRITES: &[Parameter] = &[R, W, Ttl, Timeout, Base64, Format];
 const DELETES: &[Parameter] = &[R, W, Timeout, Base64, Format];
 
 /// All routes, with those of one path together. Each `GET` also answers `HEAD`.
-pub static OPERATIONS: [Operation; 8] = [
+pub static OPERATIONS: [Operation; 9] = [
     operation(Call::Get, Method::GET, KEY, READS, &[IfMatch, IfNoneMatch, Since]),
     operation(Call::Put, Method::PUT, KEY, WRITES, &[Context, IfMatch, IfNoneMatch, IdempotencyKey, Retry]),
     operation(Call::Delete, Method::DELETE, KEY, DELETES, &[Context, IfMatch, IdempotencyKey, Retry]),
@@ -24,6 +25,7 @@ pub static OPERATIONS: [Operation; 8] = [
     operation(Call::GetMap, Method::GET, MAP, READS, &[Since]),
     operation(Call::Update, Method::PATCH, MAP, WRITES, &[IdempotencyKey, Retry]),
     operation(Call::Clear, Method::DELETE, MAP, DELETES, &[IdempotencyKey, Retry]),
+    operation(Call::GetRedis, Method::GET, REDIS, &[R, Mode, MaxAge, Timeout, Base64, Format], &[]),
     operation(Call::Describe, Method::GET, "/v1/openapi.json", &[], &[]),
 ];
 
@@ -53,6 +55,7 @@ pub enum Call {
     GetMap,
     Update,
     Clear,
+    GetRedis,
     Describe,
 }
 
@@ -64,7 +67,7 @@ impl Call {
             Call::Put => "Put",
             Call::Delete => "Delete",
             Call::List => "List",
-            Call::GetMap => "GetMap",
+            Call::GetMap | Call::GetRedis => "GetMap",
             Call::Update | Call::Clear => "Update",
             Call::Describe => "OpenApi",
         }

@@ -145,7 +145,7 @@ impl Target {
         Ok(())
     }
 
-    /// `path` is `BUCKET/keys`, `BUCKET/keys/KEY` or `BUCKET/maps/KEY`.
+    /// `path` is `BUCKET/keys`, `BUCKET/keys/KEY`, `BUCKET/maps/KEY` or `BUCKET/redis/KEY`.
     fn read_path(&mut self, path: &str) -> Result<(), String> {
         let mut parts = path.splitn(3, '/');
         let read = |what: &str, part: Option<&str>, is_base64: bool| match decoded(part.unwrap_or_default()) {

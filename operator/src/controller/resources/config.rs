@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::super::names::Names;
 use super::{Shape, folder, hash};
-use crate::spec::{BucketSpec, KVClusterSpec, LimitsSpec};
+use crate::spec::{BucketSpec, DatabaseSpec, KVClusterSpec, LimitsSpec};
 
 /// The key in the ConfigMap, which is also the name of the file.
 pub(super) const FILE: &str = "node.yaml";
@@ -55,6 +55,8 @@ fn text(spec: &KVClusterSpec, shape: Shape) -> String {
         .chain(spec.reap_after.clone().map(|time| ("reap-after", time)))
         .chain(names)
         .chain(buckets(&spec.buckets).map(|list| ("buckets", list)))
+        // An older image refuses this key, which stops the rollout. It would ignore a variable, and never listen.
+        .chain(databases(spec.databases()).map(|list| ("redis-databases", list)))
         .chain(tracing)
         // An older image refuses this key. It would ignore a variable, and run unsecured.
         .chain(shape.has_folder.then(|| ("security-dir", folder::DIRECTORY.to_owned())))
@@ -69,6 +71,17 @@ fn buckets(buckets: &[BucketSpec]) -> Option<String> {
         (!settings.is_empty()).then(|| format!("{{name: {}{settings}}}", quoted(&bucket.name)))
     };
     let mut entries: Vec<String> = buckets.iter().filter_map(entry).collect();
+    entries.sort();
+    (!entries.is_empty()).then(|| format!("[{}]", entries.join(", ")))
+}
+
+/// The list of the Redis databases, if there are any. Their order in the spec replaces no pod.
+fn databases(databases: &[DatabaseSpec]) -> Option<String> {
+    let entry = |database: &DatabaseSpec| {
+        let (number, bucket, allow) = (database.number, quoted(&database.bucket), database.allowed().join(", "));
+        format!("{{number: {number}, bucket: {bucket}, allow: [{allow}]}}")
+    };
+    let mut entries: Vec<String> = databases.iter().map(entry).collect();
     entries.sort();
     (!entries.is_empty()).then(|| format!("[{}]", entries.join(", ")))
 }

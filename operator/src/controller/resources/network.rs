@@ -14,15 +14,20 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
 
-use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, METRICS_PORT, PEER_PORT};
+use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, METRICS_PORT, PEER_PORT, REDIS_PORT};
 
 use super::super::names::{LABEL_SERVICE, MANAGER, Names};
 use crate::crd::{LAB, LABEL_LAB_CLUSTER};
-use crate::spec::Template;
+use crate::spec::{KVClusterSpec, Template};
 
 /// The ports of a node by name.
 pub(super) const PORTS: [(&str, u16); 4] =
     [("client", CLIENT_PORT), ("peer", PEER_PORT), ("admin", ADMIN_PORT), ("metrics", METRICS_PORT)];
+
+/// The port of the Redis API by name, if the cluster has one.
+pub(super) fn redis_port(spec: &KVClusterSpec) -> Option<(&'static str, u16)> {
+    spec.redis.as_ref().map(|_| ("redis", REDIS_PORT))
+}
 
 fn meta(name: String) -> ObjectMeta {
     ObjectMeta { name: Some(name), ..ObjectMeta::default() }
@@ -36,7 +41,11 @@ fn service(name: String, names: &Names, ports: &[(&str, u16)], headless: bool, s
         port: i32::from(*port),
         target_port: Some(IntOrString::String((*name).to_owned())),
         protocol: Some("TCP".to_owned()),
-        app_protocol: if *name == "metrics" { Some("http") } else { grpc }.map(str::to_owned),
+        app_protocol: match *name {
+            "metrics" => Some("http".to_owned()),
+            "redis" => None,
+            _ => grpc.map(str::to_owned),
+        },
         ..ServicePort::default()
     };
     let spec = ServiceSpec {
@@ -57,8 +66,12 @@ pub(super) fn nodes_service(names: &Names, speaks_tls: bool) -> Service {
 }
 
 /// The Service for clients.
-pub(super) fn client_service(names: &Names, speaks_tls: bool) -> Service {
-    service(names.cluster.clone(), names, &PORTS[..1], false, speaks_tls)
+///
+/// It finds the ports of pods by their names. So during the rollout that adds the Redis API, that port leads only to
+/// the pods that have it.
+pub(super) fn client_service(names: &Names, spec: &KVClusterSpec, speaks_tls: bool) -> Service {
+    let ports: Vec<(&str, u16)> = PORTS.into_iter().take(1).chain(redis_port(spec)).collect();
+    service(names.cluster.clone(), names, &ports, false, speaks_tls)
 }
 
 /// Restricts who may connect to each port.
@@ -105,6 +118,22 @@ pub(super) fn policy(names: &Names, allows_faults: bool) -> NetworkPolicy {
         ..NetworkPolicySpec::default()
     };
     NetworkPolicy { metadata: meta(names.cluster.clone()), spec: Some(spec) }
+}
+
+/// Opens the Redis port to the callers of the client port, unless a template has a rule of its own for it.
+///
+/// Order: this follows the templates, or the Redis port would let in callers that they keep from the same data.
+pub(super) fn admit_redis_clients(policy: &mut Value) {
+    let Some(rules) = policy.pointer_mut("/spec/ingress").and_then(Value::as_array_mut) else { return };
+    let mut lists: Vec<&mut Vec<Value>> =
+        rules.iter_mut().filter_map(|rule| rule.get_mut("ports")?.as_array_mut()).collect();
+    let has = |ports: &[Value], number: u16| ports.iter().any(|port| port.get("port") == Some(&json!(number)));
+    if lists.iter().any(|ports| has(ports, REDIS_PORT)) {
+        return;
+    }
+    for ports in lists.iter_mut().filter(|ports| has(ports, CLIENT_PORT)) {
+        ports.push(json!({"port": REDIS_PORT, "protocol": "TCP"}));
+    }
 }
 
 /// Allows the eviction of one node at a time.

@@ -21,7 +21,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use super::super::names::{ANNOTATION_BACKUP_ID, CLAIM, LABEL_ZONE, Names};
 use super::super::token::ACCEPTED;
 use super::config::{FILE, config_name};
-use super::network::PORTS;
+use super::network::{PORTS, redis_port};
 use super::{Defaults, Shape, folder};
 use crate::crd::KVCluster;
 use crate::spec::{PodsSpec, StorageSpec};
@@ -192,7 +192,7 @@ fn container(cluster: &KVCluster, names: &Names, image: &str, shape: Shape) -> C
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec!["/usr/local/bin/driftkv-node".to_owned()]),
         env: Some(environment(names).into_iter().chain(restore).chain(http_hosts(cluster)).collect()),
-        ports: Some(PORTS.map(port).into()),
+        ports: Some(PORTS.into_iter().chain(redis_port(&cluster.spec)).map(port).collect()),
         resources: cluster.spec.resources.as_ref().map(Into::into),
         volume_mounts: Some(mounts.into_iter().chain(folder).collect()),
         // Order: the liveness probe starts only after the startup probe has succeeded. Reading a

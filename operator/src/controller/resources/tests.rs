@@ -299,3 +299,38 @@ fn only_the_folder_and_the_external_secret_change_the_objects() {
     assert_eq!(node["readinessProbe"]["grpc"]["port"], 7402);
     assert!(secured.iter().all(|wanted| !wanted.body.to_string().contains("h2c")));
 }
+
+/// The ports that each rule of the NetworkPolicy opens.
+fn opened(objects: &[Wanted]) -> Value {
+    let rules = body(objects, Kind::NetworkPolicy)["spec"]["ingress"].as_array().unwrap();
+    let numbers = |rule: &Value| rule["ports"].as_array().unwrap().iter().map(|port| port["port"].clone()).collect();
+    Value::Array(rules.iter().map(numbers).collect())
+}
+
+#[test]
+fn databases_reach_the_nodes_and_open_the_redis_port() {
+    let with = |databases: Value| objects(json!({"replicas": 3, "redis": {"databases": databases}}));
+    let first = |allow: Value| json!({"number": 0, "bucket": "no", "allow": allow});
+    let second = json!({"number": 1, "bucket": "b", "allow": []});
+    let objects = with(json!([first(json!(["Scripts", "Counters"])), second]));
+    assert_eq!(objects, with(json!([second, first(json!(["Counters", "Scripts"]))])), "the order replaces no pod");
+    let line = r#"redis-databases: [{number: 0, bucket: "no", allow: [Counters, Scripts]}, {number: 1, bucket: "b", allow: []}]"#;
+    assert_eq!(body(&objects, Kind::ConfigMap)["data"]["node.yaml"].as_str().unwrap().lines().last(), Some(line));
+    let node = &body(&objects, Kind::StatefulSet)["spec"]["template"]["spec"]["containers"][0];
+    assert_eq!(node["ports"][4], json!({"name": "redis", "containerPort": 6379, "protocol": "TCP"}));
+    let service = objects.iter().find(|it| it.kind == Kind::Service && it.name == "demo").unwrap();
+    let port = json!({"name": "redis", "port": 6379, "targetPort": "redis", "protocol": "TCP"});
+    assert_eq!(service.body["spec"]["ports"][1], port);
+    assert_eq!(opened(&objects), json!([[7400, 6379], [7401], [7402], [7403]]));
+}
+
+#[test]
+fn the_redis_port_has_the_callers_of_the_client_port_unless_a_template_names_it() {
+    let with = |ports: [u16; 2]| {
+        let rules = ports.map(|port| json!({"ports": [{"port": port}], "from": [{"podSelector": {}}]}));
+        let redis = json!({"databases": [{"number": 0, "bucket": "a", "allow": []}]});
+        objects(json!({"replicas": 3, "redis": redis, "templates": {"networkPolicy": {"spec": {"ingress": rules}}}}))
+    };
+    assert_eq!(opened(&with([7400, 7400])), json!([[7400, 6379], [7401], [7402], [7403], [7400, 6379]]));
+    assert_eq!(opened(&with([7400, 6379])), json!([[7400], [7401], [7402], [7403], [6379]]));
+}

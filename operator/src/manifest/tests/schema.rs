@@ -85,6 +85,8 @@ fn written(schema: &Value, path: &[String], value: &str) -> String {
     let needed = needed.filter(|needed| needed != name).map(|needed| match needed {
         "replicas" => "replicas: 7, ".to_owned(),
         "otlpEndpoint" => "otlpEndpoint: 'http://c:1', ".to_owned(),
+        "number" => "number: 0, ".to_owned(),
+        "allow" => "allow: [], ".to_owned(),
         "schedule" => "schedule: '@daily', ".to_owned(),
         text => format!("{text}: a, "),
     });

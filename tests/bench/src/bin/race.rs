@@ -1,12 +1,15 @@
 //! `make race` sends the same load to driftkv and to other stores, one after the other on this
 //! machine, and prints how they compare. It writes its results to `target/race.json`. `RACE_PEERS`
-//! names the other stores (`etcd cassandra`). `RACE_SECONDS` is the length of each loop (10),
+//! names the other stores (`etcd cassandra valkey`). `RACE_SECONDS` is the length of each loop (10),
 //! `RACE_KINDS` which operations the loops send (`puts gets half`), and `RACE_IN_FLIGHT` how many
 //! they have in flight (`1 64 256`). `RACE_KEYS` is the number of keys (100000), `RACE_VALUE_BYTES`
 //! the length of a value (1024), and `RACE_NODES` the number of nodes of driftkv (3 at least).
 //! `RACE_WARMUP_SECONDS` is how long Cassandra works before it is measured (900).
 //!
-//! `ONLY` measures driftkv alone instead:
+//! Valkey is compared with the Redis API, under the load of `valkey-benchmark`. The two take turns for `RACE_ROUNDS`
+//! rounds (3) of `RACE_SECONDS` (3), and the results are only printed. `ONLY=redis` runs just this part.
+//!
+//! The other values of `ONLY` measure driftkv alone:
 //!
 //! - `grow` compares ten million keys of 100 bytes with a hundredth of them, on three nodes or with `RACE_NODES=1`.
 //!   It needs `vmtouch`, and the right to lock 7 GiB of files in memory.
@@ -31,6 +34,7 @@ use driftkv_bench::race::driftkv::Driftkv;
 use driftkv_bench::race::etcd::Etcd;
 use driftkv_bench::race::export::export;
 use driftkv_bench::race::laps::{Course, Rounds, Until};
+use driftkv_bench::race::redis::redis;
 use driftkv_bench::race::starts::starts;
 use driftkv_bench::race::store::Store;
 use driftkv_bench::race::table::{Entrant, compared, measured};
@@ -38,7 +42,7 @@ use driftkv_bench::race::{flat, lone};
 use driftkv_harness::cluster::Shape;
 
 /// The stores that driftkv can be compared with.
-const PEERS: [&str; 2] = ["etcd", "cassandra"];
+const PEERS: [&str; 3] = ["etcd", "cassandra", "valkey"];
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -142,13 +146,23 @@ async fn measure_store(part: &str) -> Result<String, Failure> {
         "start" => starts(course(10_000_000, 100, 100)?, count(3)?, &earlier()?).await,
         "overwrite" => lone::overwrite(course(100_000, 1_024, 100)?, time(10)?, &earlier()?).await,
         "cold" => lone::cold(course(1_000_000, 1_024, 100)?, time(10)?, &earlier()?).await,
-        _ => return Err(format!("ONLY takes grow, nodes, export, start, overwrite or cold, not {part}").into()),
+        _ => return Err(format!("ONLY takes redis, grow, nodes, export, start, overwrite or cold, not {part}").into()),
     })
+}
+
+async fn race_valkey() -> Result<(), Failure> {
+    let keys = number("RACE_KEYS", 100_000)?.max(1);
+    let course = Course { keys, value_bytes: number("RACE_VALUE_BYTES", 1_024)? as usize };
+    let time = Duration::from_secs(number("RACE_SECONDS", 3)?.max(1));
+    Ok(redis(course, Rounds { count: number("RACE_ROUNDS", 3)?.clamp(1, 1_000) as u32, time }).await?)
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
     if let Some(part) = env::var("ONLY").ok().filter(|part| !part.is_empty()) {
+        if part == "redis" {
+            return race_valkey().await;
+        }
         println!("{}", measure_store(&part).await?);
         return Ok(());
     }
@@ -159,13 +173,13 @@ async fn main() -> Result<(), Failure> {
     let in_flight = in_flight("1 64 256")?;
     let race = Race { course, kinds: kinds()?, in_flight, lap: Duration::from_secs(seconds), warmup };
     println!("{value_bytes}-byte values, {keys} keys, {seconds} s a loop\n");
-    let peers = env::var("RACE_PEERS").unwrap_or_else(|_| "etcd cassandra".to_owned());
+    let peers = env::var("RACE_PEERS").unwrap_or_else(|_| PEERS.join(" "));
     if let Some(other) = peers.split_whitespace().find(|peer| !PEERS.contains(peer)) {
-        return Err(format!("RACE_PEERS takes {}, not {other}", PEERS.join(" and ")).into());
+        return Err(format!("RACE_PEERS takes {}, not {other}", PEERS.join(", ")).into());
     }
     let ours = race.run("driftkv", Driftkv::start(keys, Shape::of(nodes)).await, Duration::ZERO).await?;
     let mut others = Vec::new();
-    for peer in peers.split_whitespace() {
+    for peer in peers.split_whitespace().filter(|peer| *peer != "valkey") {
         match race.run_peer(peer).await {
             Ok(entrant) => others.push(entrant),
             Err(why) => println!("without {peer}: {why}\n"),
@@ -175,5 +189,11 @@ async fn main() -> Result<(), Failure> {
         println!("{}\n", compared(&ours, other));
     }
     others.insert(0, ours);
-    save(&others)
+    save(&others)?;
+    if peers.split_whitespace().any(|peer| peer == "valkey")
+        && let Err(why) = race_valkey().await
+    {
+        println!("without valkey: {why}");
+    }
+    Ok(())
 }

@@ -9,7 +9,8 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::node::Node;
-use crate::transfer::{filled, records, sorted};
+use crate::redis;
+use crate::transfer::{filled, import, records, sorted};
 
 const NODES: [&str; 3] = ["t-0", "t-1", "t-2"];
 
@@ -36,6 +37,7 @@ fn snapshots(up: &Up) -> TempDir {
 #[test]
 fn copies_from_different_moments_are_restored_beside_the_original() {
     let up = filled(&manifest(3, ""));
+    import(&up, redis::KEYS, &[]).ended(0);
     let hold = up.driftkv(&["backup", "hold"]).ended(0);
     let id = hold.text().trim();
     up.driftkv(&["backup", "hold"]).ended(1).reports(&[id]);
@@ -70,6 +72,7 @@ fn copies_from_different_moments_are_restored_beside_the_original() {
     restored.driftkv(&["backup", "release"]).ended(1).reports(&["no node that answers has a hold"]);
     let restored = restored.restart(|_| ());
     assert_eq!(sorted(restored.driftkv(&["export", "-b", "b"])), records());
+    assert_eq!(sorted(restored.driftkv(&["export", "-b", "r"])), redis::KEYS);
     restored.driftkv(&["layout", "history"]).shows(&["restored with 3 members"]);
     up.driftkv(&["get", "only"]).ended(3);
 }

@@ -84,8 +84,8 @@ fn wait_for_damage(site: &Site, keys: &[&str], expected: &Value) {
 
 fn listed(key: &str, nodes: &[&str], waits_for: &[&str]) -> Value {
     json!({
-        "position": position(key), "bucket": "default", "key": key, "isMap": false, "nodes": nodes,
-        "isLost": waits_for.is_empty(), "waitsFor": waits_for,
+        "position": position(key), "bucket": "default", "key": key, "isMap": false, "isRedis": false,
+        "nodes": nodes, "isLost": waits_for.is_empty(), "waitsFor": waits_for,
     })
 }
 

@@ -46,6 +46,12 @@ fn the_page_of_up_shows_commands_that_work_and_a_node_that_it_crashes_comes_back
     let inspected = page.ok("inspect", &json!({"key": "my cart"}));
     assert_eq!(inspected["inspection"], up.driftkv(&["inspect", "my cart", "-o", "json"]).ended(0).json());
     assert!(pasted(&inspected, path).contains("t-1:1  tea"));
+    crate::transfer::import(&up, crate::redis::KEYS, &[]).ended(0);
+    let read = page.ok("request", &json!({"op": "redisGet", "node": "t-2", "bucket": "r", "key": "hits"}));
+    assert_eq!(read["redis"]["redis"], json!({"type": "string", "value": "42"}));
+    assert_eq!(pasted(&read, path), "42");
+    let inspected = page.ok("inspect", &json!({"bucket": "r", "key": "hits", "isRedis": true}));
+    assert!(inspected["inspection"]["isRedis"] == true && pasted(&inspected, path).contains("reads as   42"));
 
     let delay = json!({"fault": {"kind": "delay", "between": ["t-0", "t-1"], "ms": 5}, "seconds": 600});
     pasted(&page.ok("preview", &delay), path);

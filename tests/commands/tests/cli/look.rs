@@ -65,6 +65,9 @@ fn the_ring_shows_the_preference_lists_that_the_nodes_use() {
         let map = Key::map(meant.to_owned(), key.to_owned());
         let json = up.driftkv(&["ring", key, "-b", bucket, "--map", "-o", "json"]).ended(0).json();
         assert_eq!(json["key"]["position"], format!("{:032x}", map.position()), "the map of {bucket}/{key}");
+        let redis = Key::redis(meant.as_bytes(), key.to_owned());
+        let json = up.driftkv(&["ring", key, "-b", bucket, "--redis", "-o", "json"]).ended(0).json();
+        assert_eq!(json["key"]["position"], format!("{:032x}", redis.position()), "the Redis key {bucket}/{key}");
     }
     let picture = up.driftkv(&["ring"]).ended(0);
     assert!(picture.text().contains("16 partitions x 2 copies = 32 tokens on 4 nodes"), "{}", picture.text());

@@ -25,7 +25,7 @@ pub fn cut_off(up: &Up) {
 
 /// Runs the command that `outcome` has named after these words.
 #[track_caller]
-fn follow(up: &Up, outcome: &Outcome, words: &str) -> Outcome {
+pub fn follow(up: &Up, outcome: &Outcome, words: &str) -> Outcome {
     let advice = outcome.stderr.lines().find_map(|line| line.split_once(&format!("{words}: driftkv ")));
     run(up, advice.unwrap_or_else(|| panic!("no advice `{words}`: {}", outcome.stderr)).1).ended(0)
 }

@@ -12,6 +12,7 @@ use driftkv_harness::command::Outcome;
 
 use crate::damage::{flip, position, seal};
 use crate::members::Site;
+use crate::redis;
 use crate::transfer::sorted;
 
 const ALONE: [&str; 6] = ["--replication-factor", "1", "--read-quorum", "1", "--write-quorum", "1"];
@@ -21,6 +22,11 @@ fn salvage(site: &Site, flags: &str) -> Outcome {
     let output = command.arg("salvage").args(flags.split(' ')).current_dir(&site.directory).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     Outcome { code: output.status.code().unwrap_or(-1), stdout: output.stdout, stderr }
+}
+
+fn import_redis_keys(site: &Site) {
+    fs::write(site.directory.path().join("redis"), redis::KEYS).unwrap();
+    site.driftkv("import -f redis").ended(0).shows(&["5 written"]);
 }
 
 /// Everything in a directory, with its time of change and its content.
@@ -47,6 +53,7 @@ fn a_directory_that_no_node_opens_gives_all_intact_keys_to_an_import_and_stays_a
     ] {
         site.driftkv(line).ended(0);
     }
+    import_redis_keys(&site);
     seal(&site, &["n0"], "newer-value");
     let exported = sorted(site.driftkv("export"));
     let intact: String = exported.split_inclusive('\n').filter(|line| !line.contains("\"anna\"")).collect();
@@ -77,11 +84,12 @@ fn a_directory_that_no_node_opens_gives_all_intact_keys_to_an_import_and_stays_a
 }
 
 #[test]
-fn the_values_and_maps_of_a_cluster_with_a_leader_are_those_of_its_export() {
+fn the_keys_of_a_cluster_with_a_leader_are_those_of_its_export() {
     let (site, nodes) = Site::start_with::<3>(&["--mode", "leader"]);
     for line in ["put cart eggs", "put cart tea", "map add basket eggs 6", "map add basket eggs 1"] {
         site.driftkv(line).ended(0);
     }
+    import_redis_keys(&site);
     let exported = sorted(site.driftkv("export"));
     let leader = site.driftkv("layout show -o json").ended(0).json()["leader"].as_str().unwrap().to_owned();
     salvage(&site, "--data n0 --to -").ended(1).reports(&["a node is using it"]);

@@ -41,6 +41,11 @@ impl Single {
         driftkv(&[words, &["--endpoint", &self.address]].concat())
     }
 
+    /// The address for Redis clients, as stderr has it. It works once.
+    pub fn redis_address(&self) -> String {
+        self.up.remark("Redis API: ").rsplit(' ').next().unwrap().to_owned()
+    }
+
     /// Kills the node, which `up` then starts again. It works once.
     pub fn kill_node(&self) {
         let line = self.up.remark("process ");

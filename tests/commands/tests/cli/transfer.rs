@@ -60,7 +60,8 @@ fn shell(up: &Up, script: &str) -> Outcome {
     Outcome { code: output.status.code().unwrap_or(-1), stdout: output.stdout, stderr }
 }
 
-fn import(up: &Up, text: impl AsRef<[u8]>, flags: &[&str]) -> Outcome {
+/// Imports `text` from stdin.
+pub fn import(up: &Up, text: impl AsRef<[u8]>, flags: &[&str]) -> Outcome {
     up.driftkv_reading(&[&["import", "-f", "-"], flags].concat(), text.as_ref())
 }
 

@@ -11,6 +11,7 @@ mod grpc;
 mod kvcluster;
 mod markdown;
 mod openapi;
+mod redis;
 mod schema;
 mod versions;
 
@@ -73,6 +74,11 @@ fn the_reference_of_the_chart_is_that_of_its_values() {
 #[test]
 fn the_reference_of_the_contract_is_that_of_the_proto_files() {
     keep("docs/reference/grpc.md", &grpc::page());
+}
+
+#[test]
+fn the_table_of_redis_commands_is_that_of_the_code() {
+    keep("docs/reference/redis-commands.md", &redis::page());
 }
 
 #[test]

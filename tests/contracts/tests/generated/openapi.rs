@@ -36,7 +36,7 @@ pub fn document() -> String {
         "info": {
             "title": "driftkv",
             "version": "1",
-            "description": "Values and maps over HTTP, on the client port of any node. Each GET also answers HEAD. \
+            "description": "Values, maps and Redis keys over HTTP, on the client port of any node. Each GET also answers HEAD. \
                             Unknown and repeated query parameters are refused. Only secured clusters need a token.",
         },
         "security": [{}, {"token": []}],
@@ -54,10 +54,13 @@ fn operation(route: &Operation, requests: &mut SchemaGenerator, replies: &mut Sc
         Call::Get => ("get", "Reads a key."),
         Call::Put => ("put", "Writes a value. Without a condition, it replaces whatever is there."),
         Call::Delete => ("delete", "Deletes a key. Without a condition, it deletes whatever is there."),
-        Call::List => ("list", "Returns one page of the keys and maps of a bucket, in the order of the ring."),
+        Call::List => {
+            ("list", "Returns one page of the values, maps and Redis keys of a bucket, in the order of the ring.")
+        }
         Call::GetMap => ("getMap", "Reads a map. One that does not exist has no entries."),
         Call::Update => ("updateMap", "Changes fields and counters of a map, all together."),
         Call::Clear => ("clearMap", "Removes all names of a map."),
+        Call::GetRedis => ("getRedis", "Reads a key of the Redis API. The bucket is that of its database."),
         Call::Describe => ("describe", "Returns this document."),
     };
     let in_path = [
@@ -110,7 +113,7 @@ fn parameter(parameter: Parameter) -> Value {
             ("Whether values and entries are listed too.", json!({"type": "boolean", "default": false}))
         }
         Parameter::Format => (
-            "The form of the answer, whatever `Accept` says. Maps, listings and siblings are JSON in both forms.",
+            "The form of the answer, whatever `Accept` says. Only a single value is ever raw.",
             json!({"type": "string", "enum": ["json", "raw"]}),
         ),
         Parameter::Wait => ("How long a watch waits for a change, such as `30s`. More than `5m` is cut.", span),
@@ -146,6 +149,14 @@ fn header(header: Header) -> Value {
     json!({"name": header.name(), "in": "header", "description": description, "schema": schema})
 }
 
+/// The 404 of a read, which has the usual `schema` if JSON was asked for.
+fn missing(what: &str, schema: Value, types: &mut SchemaGenerator) -> Value {
+    json!({
+        "description": format!("{what} This is a problem unless `Accept` asks for JSON."),
+        "content": {"application/json": {"schema": schema}, PROBLEM: {"schema": types.subschema_for::<types::Problem>()}},
+    })
+}
+
 fn responses(route: &Operation, types: &mut SchemaGenerator) -> Value {
     let json = |description: &str, schema: Value| json!({"description": description, "content": {"application/json": {"schema": schema}}});
     let stored = json!({"description": "The write is stored."});
@@ -155,8 +166,7 @@ fn responses(route: &Operation, types: &mut SchemaGenerator) -> Value {
             let read = types.subschema_for::<types::Read>().to_value();
             let mut one = json("The value, as bytes unless `Accept` asks for JSON.", read.clone());
             one["content"][BYTES] = json!({"schema": {"type": "string", "format": "binary"}});
-            let mut none = json("The key has no value. This is a problem unless `Accept` asks for JSON.", read.clone());
-            none["content"][PROBLEM] = json!({"schema": types.subschema_for::<types::Problem>()});
+            let none = missing("The key has no value.", read.clone(), types);
             let same = json!({"description": "The value matches If-None-Match, or a watch has found no change."});
             json!({"200": one, "300": json("The key has siblings.", read), "304": same, "404": none})
         }
@@ -172,6 +182,10 @@ fn responses(route: &Operation, types: &mut SchemaGenerator) -> Value {
             json!({"200": json("The update is stored.", types.subschema_for::<types::MapWritten>().into())})
         }
         Call::Clear => json!({"200": json(asked, types.subschema_for::<types::MapWritten>().into()), "204": stored}),
+        Call::GetRedis => {
+            let read = types.subschema_for::<types::RedisRead>().to_value();
+            json!({"200": json("The key.", read.clone()), "404": missing("The key is missing.", read, types)})
+        }
         Call::Describe => json!({"200": json("This document.", json!({"type": "object"}))}),
     };
     if matches!(route.call, Call::Get | Call::Put | Call::Delete) {
@@ -192,7 +206,7 @@ fn responses(route: &Operation, types: &mut SchemaGenerator) -> Value {
     let failures: &[u16] = match route.call {
         Call::Describe => &[400, 401, 403, 503],
         Call::Get => &[400, 401, 403, 404, 412, 413, 414, 503, 504],
-        Call::List | Call::GetMap => &[400, 401, 403, 404, 413, 414, 503, 504],
+        Call::List | Call::GetMap | Call::GetRedis => &[400, 401, 403, 404, 413, 414, 503, 504],
         Call::Put | Call::Delete => &[400, 401, 403, 404, 409, 412, 413, 414, 415, 417, 422, 501, 503, 504, 507],
         Call::Update | Call::Clear => &[400, 401, 403, 404, 413, 414, 415, 417, 422, 501, 503, 504, 507],
     };

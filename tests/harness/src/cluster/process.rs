@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use driftkv_proto::client::Connector;
 
-use super::{Shape, free_address, node_binary};
+use super::{REDIS_DATABASE, Shape, free_address, node_binary};
 
 /// How long a node may take to stop after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(15);
@@ -28,6 +28,8 @@ pub struct NodeProcess {
     pub admin: SocketAddr,
     /// Address for metrics and HTTP health.
     pub metrics: SocketAddr,
+    /// Address for Redis clients, if its flags declare a database.
+    pub redis: SocketAddr,
     /// Its data directory from its next start on.
     pub data: PathBuf,
     /// The program that it runs from its next start on. With `None` it is that of this build.
@@ -45,7 +47,7 @@ pub struct NodeProcess {
 impl NodeProcess {
     pub(super) fn new(home: &Path, index: usize, shape: &Shape) -> NodeProcess {
         let name = format!("n{index}");
-        let [client, peer, admin, metrics] = std::array::from_fn(|_| free_address());
+        let [client, peer, admin, metrics, redis] = std::array::from_fn(|_| free_address());
         let data = home.join(&name);
         let mut arguments = Vec::new();
         let mut flag = |name: &str, value: String| arguments.extend([name.to_owned(), value]);
@@ -67,6 +69,7 @@ impl NodeProcess {
             announced: peer,
             admin,
             metrics,
+            redis,
             data,
             program: shape.program.clone(),
             log,
@@ -81,10 +84,13 @@ impl NodeProcess {
     pub fn start(&mut self) {
         let log = OpenOptions::new().create(true).append(true).open(&self.log).expect("a log file");
         let errors: File = log.try_clone().expect("a second handle");
+        // Older releases do not know the flag, so only a node with a database gets it.
+        let has_redis = self.arguments.iter().any(|argument| argument.starts_with(REDIS_DATABASE));
         let child = self
             .command()
             .args([Path::new("--data"), &self.data])
             .args(&self.arguments)
+            .args(has_redis.then(|| format!("--listen-redis={}", self.redis)))
             .args(self.folder.iter().flat_map(|folder| [Path::new("--security-dir"), folder]))
             .env("NO_COLOR", "1")
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
@@ -110,6 +116,11 @@ impl NodeProcess {
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", &format!("ulimit -n {files_max}; exec \"$0\" \"$@\"")]).arg(program);
         shell
+    }
+
+    /// Gives it one more flag from its next start on.
+    pub fn add_flag(&mut self, flag: &str) {
+        self.arguments.push(flag.to_owned());
     }
 
     /// Whether there is a process. A node that crashed counts as running until `ended` or `kill`

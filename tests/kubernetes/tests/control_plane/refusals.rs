@@ -27,6 +27,7 @@ pub fn all(plane: &Plane) -> String {
     assert!(files.len() >= FILES_MIN, "{} bad manifests, expected {FILES_MIN}", files.len());
     one_node(plane);
     most_buckets(plane);
+    most_databases(plane);
     scaling(plane);
     format!("{} bad manifests refused with the words they name, 3 examples taken", files.len())
 }
@@ -40,6 +41,18 @@ fn most_buckets(plane: &Plane) {
         let file = plane.write("many.yaml", &format!("{header}spec: {{replicas: 3, buckets: [{buckets}]}}\n"));
         let (is_ok, said) = apply(plane, &file, &["--dry-run=server"]);
         assert!(is_ok == refusal.is_empty() && said.contains(refusal), "{count} buckets: {said}");
+    }
+}
+
+/// The same for the databases of the Redis API, each of which is compared with all others.
+fn most_databases(plane: &Plane) {
+    for (count, refusal) in [(64, ""), (65, "at most 64")] {
+        let database = |number| format!("{{number: {number}, bucket: b{number:0127}, allow: [Scripts]}}");
+        let redis = format!("{{databases: [{}]}}", (0..count).map(database).collect::<Vec<_>>().join(", "));
+        let header = "apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {name: many}\n";
+        let file = plane.write("many.yaml", &format!("{header}spec: {{replicas: 3, redis: {redis}}}\n"));
+        let (is_ok, said) = apply(plane, &file, &["--dry-run=server"]);
+        assert!(is_ok == refusal.is_empty() && said.contains(refusal), "{count} databases: {said}");
     }
 }
 

@@ -23,6 +23,7 @@ mod restorable;
 mod s3;
 mod scheduled;
 mod secured;
+mod sessions;
 mod shop;
 mod volumes;
 
@@ -73,6 +74,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
     ("a secured cluster: users, plugin, laboratory, backup", secured::used),
     ("the shop: no item is lost in a cut and two rollouts", shop::shopping),
+    ("Django keeps its sessions in a rolling update", sessions::kept_in_a_rollout),
     ("members: scaling up and down under load", members::scaling),
     ("an export under load to S3, imported in another namespace", s3::exported_and_imported),
     ("rolling update and new settings under load", changes::rolling_update),

@@ -3,6 +3,7 @@
 //! check` read the stored history, and the values that are there at the end. They find every bug,
 //! as what it is, within a minute. The same store without a bug raises no alarm in several runs,
 //! with and without faults between the nodes, sloppy quorums and several loads on the same keys.
+//! `redis` asks the judge of linearizability about the Redis API under a leader.
 //! It starts `driftkv-node` processes on loopback. Run it with `make test T=judged`. `JUDGED_RUNS`
 //! (3) is the number of runs without a bug, and `make test-long` sets it to 20. `--nocapture`
 //! prints the tables.
@@ -10,6 +11,7 @@
 mod bugs;
 mod conviction;
 mod honest;
+mod redis;
 mod sloppy;
 mod trial;
 

@@ -6,5 +6,6 @@ mod history;
 mod job;
 mod load;
 mod load_faults;
+mod load_redis;
 mod maps;
 mod offline;

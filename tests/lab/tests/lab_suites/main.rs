@@ -4,3 +4,5 @@
 mod browser;
 mod judged;
 mod lab_commands;
+#[cfg(target_os = "linux")]
+mod sentinel;

@@ -148,6 +148,20 @@ const MAPS: [(Bug, Invariant); 13] = [
     (Bug::CombinedDotPerReader, Invariant::CountedOnce),
 ];
 
+/// The same for the bugs of Redis keys.
+const REDIS: [(Bug, Invariant); 10] = [
+    (Bug::OneGenerationForEver, Invariant::ExpiriesAreKept),
+    (Bug::LongestTtlWins, Invariant::ExpiriesAreKept),
+    (Bug::ExpireWritesFields, Invariant::RemovedForGood),
+    (Bug::WritesLeaveTheExpired, Invariant::RemovedForGood),
+    (Bug::ExpiredWinnerUnhides, Invariant::LastWriteWins),
+    (Bug::RedisTimeOnlyFromClock, Invariant::LastWriteWins),
+    (Bug::UnchangedIsNotReplicated, Invariant::RepliesAreDurable),
+    (Bug::RedisReadWithoutOwner, Invariant::OwnersAnswer),
+    (Bug::AnyOwnerIncrements, Invariant::RepliesAreExact),
+    (Bug::WatchedKeyIgnored, Invariant::Linearizable),
+];
+
 /// The same for the bugs that need watchers, in clusters that reap.
 const WATCHING: [(Bug, Invariant); 3] = [
     (Bug::NoDigest, Invariant::WatchesReportChanges),
@@ -170,7 +184,12 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 48] = [
+const SCRIPTED: [(Bug, Invariant, &str); 53] = [
+    (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
+    (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_does_not_lose_its_ttl"),
+    (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
+    (Bug::NoBaselineAtExpiry, Invariant::RemovedForGood, "an_extension_does_not_revive_an_expired_count"),
+    (Bug::FirstOwnerAsksNobody, Invariant::RepliesAreExact, "a_first_owner_stops_during_an_increment"),
     (Bug::InterestAtAskedOnly, Invariant::WatchersLearn, "a_watched_change_reaches_only_one_owner"),
     (Bug::WatchTakesEarlierRead, Invariant::ChangesStay, "a_watch_arrives_during_a_slow_read"),
     (
@@ -270,6 +289,7 @@ fn all() -> impl Iterator<Item = (Bug, Invariant)> {
         .chain(COPYING)
         .chain(PLANTED)
         .chain(MAPS)
+        .chain(REDIS)
         .chain(WATCHING)
         .chain(damage)
         .chain(scripted)
@@ -303,6 +323,7 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
     let has_watches = WATCHING.contains(&(bug, invariant));
     let mode = match invariant {
         _ if MAPS.contains(&(bug, invariant)) => Mode::Maps,
+        _ if REDIS.contains(&(bug, invariant)) => Mode::Redis,
         _ if REAPING.contains(&(bug, invariant)) || has_watches => Mode::Reaping,
         _ if COPYING.contains(&(bug, invariant)) => Mode::Copies,
         _ if MOVING.contains(&(bug, invariant)) => Mode::Members,

@@ -1,13 +1,15 @@
 //! `make sim SEEDS=20000 [FIRST=N]` runs many seeds on all cores. `make sim SEED=7 TRACE=1` replays
 //! one seed with its trace. `MODE=leader` runs clusters with a leader, `MODE=members` those whose
-//! members change, `MODE=reaping` those that reap within a run, `MODE=copies` those whose disks are copied, and
-//! `MODE=maps` those with maps. `make sim SCENE=NAME TRACE=1` plays one of the scripts.
+//! members change, `MODE=reaping` those that reap within a run, `MODE=copies` those whose disks are copied,
+//! `MODE=maps` those with maps, and `MODE=redis` those with Redis keys.
+//! `make sim SCENE=NAME TRACE=1` plays one of the scripts.
 //! `DAMAGE=1` adds damaged records, hints and dedup records to any mode, and `WATCHES=1` clients that watch.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+use driftkv_sim::invariants::redis::RedisCounts;
 use driftkv_sim::invariants::values::ValueCounts;
 use driftkv_sim::run::{Counts, Mode, Options, Outcome, check_with, run, scenes};
 
@@ -76,10 +78,12 @@ fn show_requests(counts: Counts) -> String {
         reaped: [removed, thinned],
         restored,
         values,
+        redis,
         damage: _,
         watches: _,
     } = counts;
-    if values != ValueCounts::default() {
+    if values != ValueCounts::default() || redis != RedisCounts::default() {
+        let values = if redis == RedisCounts::default() { values.to_string() } else { redis.to_string() };
         return format!(
             "{values}\n{layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback; {removed} records reaped, {thinned} thinned; {restored} backups restored"
         );

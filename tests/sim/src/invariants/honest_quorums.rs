@@ -119,7 +119,7 @@ impl Quorums {
                 check_put(node, put, achieved, facts)
             }
             Reply::Get { achieved, .. } => self.check_get(node, token, facts.get_of(token)?, achieved, facts),
-            Reply::Map { .. } => None,
+            Reply::Map { .. } | Reply::Redis { .. } => None,
         }
     }
 

@@ -85,4 +85,11 @@ pub enum Invariant {
     WatchesReportChanges,
     /// Every watcher ends with the final state (`watches.rs`, `world/watchers.rs`).
     WatchersLearn,
+    /// No read or write of a Redis key is answered without an owner (`redis.rs`).
+    OwnersAnswer,
+    /// What a transaction has written or found is on W disks before it is acknowledged (`redis.rs`).
+    RepliesAreDurable,
+    /// A transaction replies as one Redis server would. Without faults, that holds for all of them together, and no
+    /// outcome is unknown (`redis.rs`, `run/redis/history.rs`).
+    RepliesAreExact,
 }

@@ -105,7 +105,7 @@ impl Shown {
                 let put = facts.put_of(token).filter(|put| !forwards.has_forwarded(node, put.request))?;
                 check_put(node, put, context, facts)
             }
-            Reply::Map { .. } => None,
+            Reply::Map { .. } | Reply::Redis { .. } => None,
         }
     }
 }

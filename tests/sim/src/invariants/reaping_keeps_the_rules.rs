@@ -99,8 +99,9 @@ impl Grants {
                 self.answers.get(&(*mark, index(member))).is_some_and(|granted| granted.get(at) == Some(&true))
             };
             // Under a leader, beaten values go too. The histories of its clients show whether that is right.
-            // The oracle for maps knows which of their items live.
-            let is_dead = facts.layout.leader.is_some() || key.is_map() || dropped.live_count(keys[at].expires_ms) == 0;
+            // The oracles for maps and Redis keys know which of their items live.
+            let is_dead =
+                facts.layout.leader.is_some() || key.has_items() || dropped.live_count(keys[at].expires_ms) == 0;
             is_dead && facts.layouts[&mark.version].members.iter().all(|member| has_granted(member.incarnation))
         };
         (!self.asked.iter().rev().any(allows))

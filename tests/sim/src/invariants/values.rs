@@ -236,7 +236,9 @@ fn check_read(
             let view = View { least, owed: &owed, ..View::of(Attempts::MAX, asked.clock, facts) };
             story.check(&Shown::of_map(entries), view)
         }
-        Reply::Put { .. } => Some((Invariant::ChangesStay, "a read is answered like a put".to_owned())),
+        Reply::Put { .. } | Reply::Redis { .. } => {
+            Some((Invariant::ChangesStay, "a read is answered like a put".to_owned()))
+        }
     }
 }
 
@@ -268,7 +270,7 @@ fn owed(asked: &Asked, read: u32, facts: &Facts) -> Vec<usize> {
 }
 
 /// A node that is no member any more takes no part in reaping, and may hold anything.
-fn is_heard(node: usize, facts: &Facts) -> bool {
+pub(super) fn is_heard(node: usize, facts: &Facts) -> bool {
     facts.layout.member(incarnation(node)).is_some() && !facts.is_lost(node)
 }
 
@@ -281,6 +283,6 @@ fn uses_baseline(state: &State) -> bool {
     })
 }
 
-fn located((invariant, what): Broken, place: &str, key: &Key, state: &State) -> Broken {
+pub(super) fn located((invariant, what): Broken, place: &str, key: &Key, state: &State) -> Broken {
     (invariant, format!("{what} ({place}, {:?}: {})", key.key(), trace::state(state)))
 }

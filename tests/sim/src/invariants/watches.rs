@@ -33,7 +33,7 @@ impl Shown {
                 Shown::Values(values)
             }
             Reply::Map { entries, .. } => Shown::Entries(entries.clone()),
-            Reply::Put { .. } => unreachable!("a read is answered like a put"),
+            Reply::Put { .. } | Reply::Redis { .. } => unreachable!("a read is answered like a put"),
         }
     }
 }

@@ -124,7 +124,7 @@ impl History {
                     *brought = Some(siblings.iter().map(|sibling| sibling.request).collect());
                 }
             }
-            Ok(Reply::Put { achieved, .. } | Reply::Map { achieved, .. }) => {
+            Ok(Reply::Put { achieved, .. } | Reply::Map { achieved, .. } | Reply::Redis { achieved, .. }) => {
                 call.is_sloppy |= call.end.is_none() && !achieved.is_strict;
                 call.end = call.end.or(Some(now));
             }

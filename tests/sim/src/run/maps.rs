@@ -16,7 +16,7 @@ use super::operators::Operators;
 use super::sequel::Cast;
 use super::shape::Shape;
 use super::stale_copies::StaleCopies;
-use super::{Counts, Options, Outcome, backup, converge, gone};
+use super::{Counts, Options, Outcome, backup, converge, gone, redis};
 use crate::invariants::Judge;
 use crate::trace::Trace;
 use crate::world::buckets::BUCKET;
@@ -25,14 +25,17 @@ use crate::world::{World, layout};
 mod clients;
 mod led;
 pub mod scenes;
-mod stage;
+pub(super) mod stage;
 use clients::Clients;
 
 /// How long clients and faults are busy.
 const BUSY_MS: u64 = 1_700;
 
 /// The keys of a run: a plain one, and then the maps. The first map has the name of the plain key.
-fn keys(shape: Shape) -> Vec<Key> {
+pub(super) fn keys(shape: Shape) -> Vec<Key> {
+    if shape.serves_redis() {
+        return (0..shape.keys).map(|n| Key::redis(BUCKET.as_bytes(), format!("k{n}"))).collect();
+    }
     let maps = (0..shape.keys).map(|n| Key::map(BUCKET, format!("k{n}")));
     (!shape.is_leader_mode).then(|| Key::new(BUCKET, "k0")).into_iter().chain(maps).collect()
 }
@@ -82,17 +85,21 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     outcome
 }
 
-fn begin(seed: u64, shape: Shape, options: Options) -> World {
+pub(super) fn begin(seed: u64, shape: Shape, options: Options) -> World {
     let judge = Judge::new(layout(shape.config), shape.config, options.only);
     World::new(seed, shape.config, shape.tuning, judge, Trace::new(options.is_traced))
 }
 
 /// Waits until all replicas agree and reaping is done, and judges what they hold.
-fn come_to_rest(world: &mut World, shape: Shape, hear: impl FnMut(&mut World)) {
+pub(super) fn come_to_rest(world: &mut World, shape: Shape, hear: impl FnMut(&mut World)) {
     // Nothing is reaped before it has expired by the slowest clock.
     world.align_clocks();
     let is_eager = shape.tuning.maps.is_some_and(|tuning| tuning.dead_writers_max == 1) && !shape.is_leader_mode;
-    converge::settle_keys(world, &keys(shape), |key, state| is_reapable(key, state, is_eager), hear);
+    let has_work = |key: &Key, state: &State| match key.is_redis() {
+        true => redis::is_reapable(state, shape.is_leader_mode, is_eager),
+        false => is_reapable(key, state, is_eager),
+    };
+    converge::settle_keys(world, &keys(shape), has_work, hear);
     for key in keys(shape) {
         if let Some((_, state)) = world.stored(&key).first().filter(|_| world.judge.breaches.is_empty()) {
             world.judge.value_ended(&key, state);
@@ -117,7 +124,7 @@ fn is_reapable(key: &Key, state: &State, is_eager: bool) -> bool {
             Part::Baseline(_) | Part::Receipt => is_compact = false,
             Part::ActorCount(_) => is_compact &= actor_counts.insert(&item.name),
             Part::Provisional { .. } => _ = provisionals.insert(&item.name),
-            Part::Field { .. } => {}
+            Part::Field { .. } | Part::Expiry(_) => {}
         }
         if payload.expires_ms.is_some() {
             return true;
@@ -128,12 +135,13 @@ fn is_reapable(key: &Key, state: &State, is_eager: bool) -> bool {
     !state.is_empty() && (!lasts || !actor_counts.is_disjoint(&provisionals) || (is_eager && !is_compact))
 }
 
-fn end(world: World) -> Outcome {
+pub(super) fn end(world: World) -> Outcome {
     let counts = Counts {
         layouts: world.judge.layouts_changed(),
         gone: gone(&world),
         reaped: world.judge.reaps.counts,
         values: world.judge.values.as_ref().map(|values| values.counts).unwrap_or_default(),
+        redis: world.judge.redis.as_ref().map(|redis| redis.counts).unwrap_or_default(),
         restored: world.judge.was_restored().into(),
         damage: world.judge.damage.counts,
         watches: world.watchers.counts,

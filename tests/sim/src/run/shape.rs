@@ -148,6 +148,8 @@ impl Shape {
             write_quorum_min: if shape.has_own_quorums { 1 } else { 2 },
             quota: Quota { keys_max: None, bytes_max: (seed % 13 == 5).then_some(900) },
             is_scripted: false,
+            serves_redis: false,
+            is_calm: false,
         };
         let (sync_ms, tree_interval_ms) = (pick([4, 4, 12, 40]), pick([40, 80, 80, 160]));
         let (unknown_writers_max, maps) = (4_096, Some(maps));
@@ -159,6 +161,31 @@ impl Shape {
         shape.starts_copies = seed % 9 == 2;
         shape.sequel = if seed % 11 == 2 && !shape.is_leader_mode { &[Act::Restore] } else { &[] };
         shape
+    }
+
+    /// The shape that belongs to this seed in clusters with Redis keys. One in eight has a leader, and one in eight has
+    /// no faults.
+    pub fn with_redis(seed: u64) -> Shape {
+        let mut shape = Shape { starts_copies: false, sequel: &[], ..Shape::with_maps(seed) };
+        let is_calm = seed % 8 == 3;
+        shape.tuning.maps = shape.tuning.maps.map(|maps| MapTuning { serves_redis: true, is_calm, ..maps });
+        shape.hunts_leaders = seed % 32 == 7;
+        if is_calm {
+            // Slow disks and full hint budgets are faults too.
+            (shape.changes_members, shape.tuning.sync_ms) = (false, shape.tuning.sync_ms.min(12));
+            shape.config.limits = Limits::default();
+        }
+        shape
+    }
+
+    /// Whether the keys are Redis keys.
+    pub fn serves_redis(&self) -> bool {
+        self.tuning.maps.is_some_and(|maps| maps.serves_redis)
+    }
+
+    /// Whether the run has no faults.
+    pub fn is_calm(&self) -> bool {
+        self.tuning.maps.is_some_and(|maps| maps.is_calm)
     }
 
     /// The shape that belongs to this seed.

@@ -30,6 +30,10 @@ pub struct MapTuning {
     pub quota: Quota,
     /// Whether a script decides everything. The last write then wins everywhere, and all messages are equally fast.
     pub is_scripted: bool,
+    /// Whether the keys are Redis keys.
+    pub serves_redis: bool,
+    /// Whether the run has no faults. Every message then arrives once and in time, and all quorums are the usual ones.
+    pub is_calm: bool,
 }
 
 /// What a request comes to under the settings of the node that it is sent to.
@@ -37,6 +41,8 @@ pub struct MapTuning {
 pub struct Terms {
     /// How many replicas it reads.
     pub r: u32,
+    /// How many it writes.
+    pub w: u32,
     /// How long its values live; 0 is for ever.
     pub ttl_ms: u64,
     /// Whether the last write wins.
@@ -55,7 +61,7 @@ impl World {
         if tuning.is_scripted || self.rng.random_range(0..4) > 0 {
             bucket.conflicts = Conflicts::LastWriteWins;
         }
-        if !tuning.is_scripted && self.rng.random_range(0..2) == 0 {
+        if !tuning.is_scripted && !tuning.is_calm && self.rng.random_range(0..2) == 0 {
             bucket.read_quorum = Some(self.rng.random_range(1..3));
             bucket.write_quorum = Some(self.rng.random_range(tuning.write_quorum_min..4));
         }
@@ -69,14 +75,15 @@ impl World {
     /// The request comes first, then the bucket, then the cluster.
     pub fn terms(&self, node: usize, request: &Request) -> Terms {
         let bucket = &self.machines[node].bucket;
-        let (r, ttl_ms, intent) = match request {
-            Request::Get(get) => (get.r, None, None),
-            Request::Put(put) => (put.r, put.ttl_ms, Some(put.intent)),
+        let (r, w, ttl_ms, intent) = match request {
+            Request::Get(get) => (get.r, 0, None, None),
+            Request::Put(put) => (put.r, put.w, put.ttl_ms, Some(put.intent)),
         };
         let of_cluster = self.tuning.maps.map_or(0, |tuning| tuning.cluster_ttl_ms);
         let knows_times = self.machines.iter().all(|machine| machine.level.is_none_or(|level| level >= MAP_LEVEL));
         Terms {
             r: if r > 0 { r } else { bucket.read_quorum.unwrap_or(self.config.read_quorum) },
+            w: if w > 0 { w } else { bucket.write_quorum.unwrap_or(self.config.write_quorum) },
             ttl_ms: ttl_ms.or(bucket.default_ttl_ms).unwrap_or(of_cluster),
             is_timed: bucket.conflicts == Conflicts::LastWriteWins && knows_times && intent != Some(Intent::Update),
         }

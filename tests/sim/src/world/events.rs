@@ -195,6 +195,9 @@ impl World {
                 vec![1 + self.network.lag_ms(to, message)]
             };
         }
+        if self.tuning.maps.is_some_and(|maps| maps.is_calm) {
+            return vec![network::calm_delay(&mut self.rng, message)];
+        }
         let mut delays = self.network.delays(&mut self.rng, to, message);
         if self.tuning.reaps {
             network::haunt(&mut self.rng, message, &mut delays);

@@ -57,6 +57,19 @@ impl World {
         self.relink();
     }
 
+    /// Asks a node to finish what it has begun, and to take nothing new.
+    pub fn begin_stop(&mut self, node: usize) {
+        self.machines[node].node.iter_mut().for_each(Node::begin_stop);
+        self.trace.note(self.now, || format!("n{node} begins to stop"));
+        self.input(node, Input::Tick);
+    }
+
+    /// Whether the driver would now end a node that stops.
+    pub fn has_finished(&self, node: usize) -> bool {
+        let machine = &self.machines[node];
+        machine.inbox.is_empty() && machine.node.as_ref().is_none_or(Node::is_idle)
+    }
+
     /// Shuts a node down cleanly.
     pub fn stop(&mut self, node: usize) {
         let durable = self.machines[node].stop();

@@ -75,9 +75,7 @@ impl World {
     pub fn unsettled(&self) -> Option<String> {
         let layout = &self.judge.facts.layout;
         if let Some(node) = self.present().into_iter().find(|node| {
-            self.layout_of(*node).is_some()
-                && !self.machines[*node].node.as_ref().is_some_and(|node| node.is_serving())
-                && self.judge.facts.lost != Some(*node)
+            self.layout_of(*node).is_some() && !self.is_serving(*node) && self.judge.facts.lost != Some(*node)
         }) {
             return Some(format!("n{node} neither serves nor has retired"));
         }

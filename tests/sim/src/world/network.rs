@@ -107,6 +107,11 @@ pub fn lose_drops(rng: &mut SmallRng, message: &Message, delays: &mut Vec<u64>) 
     }
 }
 
+/// A delay that no node takes for a fault. Nodes still learn of a new layout at very different times.
+pub fn calm_delay(rng: &mut SmallRng, message: &Message) -> u64 {
+    rng.random_range(1..if matches!(message, Message::LayoutGive(_)) { 60 } else { 8 })
+}
+
 /// A random delay. Most are short, but some are long enough for later messages to overtake.
 fn delay(rng: &mut SmallRng) -> u64 {
     if rng.random_range(0..20) == 0 { rng.random_range(5..200) } else { rng.random_range(1..8) }

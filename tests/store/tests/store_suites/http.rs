@@ -5,6 +5,7 @@ mod limits;
 mod maps;
 mod mistakes;
 mod proxy;
+mod redis;
 mod standards;
 mod tools;
 mod values;

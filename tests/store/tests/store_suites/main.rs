@@ -17,6 +17,7 @@ mod http;
 mod maps;
 mod members;
 mod reaping;
+mod redis;
 mod rolling;
 mod secured;
 mod seen;

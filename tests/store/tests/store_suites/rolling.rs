@@ -7,6 +7,7 @@
 mod back;
 mod formats;
 mod maps;
+mod redis;
 mod repair;
 mod secured;
 mod watches;

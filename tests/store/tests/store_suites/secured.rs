@@ -7,6 +7,7 @@ mod flood;
 mod folders;
 mod matrix;
 mod quotas;
+mod redis;
 mod routes;
 mod watches;
 

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use driftkv_admin::RecordKind;
 use driftkv_client::{Client, KvError};
 use driftkv_proto::TTL_MS_MAX;
 
@@ -36,12 +37,13 @@ pub async fn check(
     args: &ImportArgs,
     progress: &Progress,
 ) -> Result<Found, Failure> {
-    let (mut lines, mut with_siblings, mut first_map, mut expired) = (HashMap::new(), None, None, 0);
+    let (mut lines, mut with_siblings, mut expired) = (HashMap::new(), None, 0);
+    let (mut first_map, mut first_redis) = (None, None);
     // The longest key, the shortest one, and one of the longest bucket, each with its measure and its line.
     let mut extremes: [Option<(usize, usize, Key)>; 3] = [None, None, None];
     while let Some((line, mut record)) = super::next(source, args)? {
-        let (key, is_map) = (record.key.clone(), record.is_map());
-        if let Some(first) = lines.insert(key.position(is_map), line) {
+        let (key, kind) = (record.key.clone(), record.kind());
+        if let Some(first) = lines.insert(key.position(kind), line) {
             let twice = Failure::usage(format!("{} is in line {first} too", key.short_name()));
             let hint = match (&args.into, &args.bucket) {
                 (Some(_), None) => "--into puts the keys of all buckets into one. -b chooses one of them.",
@@ -49,10 +51,11 @@ pub async fn check(
             };
             return Err(source.at(line, twice.hint(hint)));
         }
-        record.expiries().try_for_each(|at_ms| check_expiry(*at_ms)).map_err(|wrong| source.at(line, wrong))?;
+        record.expiries().try_for_each(|at_ms| check_expiry(*at_ms, kind)).map_err(|wrong| source.at(line, wrong))?;
         let live = record.expiries().filter(|at_ms| time_left(**at_ms).is_some()).count();
-        with_siblings = with_siblings.or((live > 1 && !is_map).then_some(line));
-        first_map = first_map.or_else(|| is_map.then(|| (line, key.clone())));
+        with_siblings = with_siblings.or((live > 1 && kind == RecordKind::Value).then_some(line));
+        first_map = first_map.or_else(|| (kind == RecordKind::Map).then(|| (line, key.clone())));
+        first_redis = first_redis.or_else(|| (kind == RecordKind::Redis).then(|| (line, key.clone())));
         expired += u64::from(live == 0);
         if live == 0 && args.dry_run {
             progress.note(&super::left_out(source, line, &key, EXPIRED));
@@ -76,6 +79,9 @@ pub async fn check(
     if let Some((line, key)) = first_map {
         super::map::read(client, &key, None).await.map_err(|error| failure(line, error))?;
     }
+    if let Some((line, key)) = first_redis {
+        super::redis::read(client, &key, None).await.map_err(|error| failure(line, error))?;
+    }
     for (_, line, key) in extremes.into_iter().flatten() {
         let reply = read(client, &key, None).await.map_err(|error| failure(line, error))?;
         if let Some(line) = with_siblings.filter(|_| reply.by.is_some()) {
@@ -86,9 +92,11 @@ pub async fn check(
     Ok(Found { keys: lines.len() as u64, expired })
 }
 
-fn check_expiry(at_ms: u64) -> Result<(), Failure> {
+fn check_expiry(at_ms: u64, kind: RecordKind) -> Result<(), Failure> {
     let why = match at_ms {
         1..EXPIRY_MS_MIN => "is in the early 1970s; it counts milliseconds since 1970, not seconds",
+        // `EXPIREAT` takes any time, so an export may have it.
+        _ if kind == RecordKind::Redis => return Ok(()),
         _ if u128::from(at_ms.saturating_sub(TTL_MS_MAX + CLOCK_SLACK_MS)) > now().as_millis() => {
             "is more than a hundred years from now, which is the limit; it counts milliseconds since 1970"
         }

@@ -1,4 +1,4 @@
-//! Imports one key that has values. `map` imports maps, with the same outcomes.
+//! Imports one key that has values. `map` and `redis` import the other kinds, with the same outcomes.
 //! Invariants: the key is read first and gets only the values that it lacks, so an import can be repeated. Without
 //! `--overwrite`, no value is replaced.
 
@@ -32,6 +32,8 @@ pub enum Outcome {
         /// Whether it got others that it lacked.
         is_written: bool,
     },
+    /// It is a Redis key that differs from that of the file, and stays as it is.
+    KeptRedis,
     /// All its values have expired.
     Expired,
     /// The cluster does not take it, and would not in another attempt.

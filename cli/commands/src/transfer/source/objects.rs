@@ -10,8 +10,8 @@ const RECORD_BYTES_MAX: usize = 512 << 20;
 const WORD_BYTES_MAX: usize = 24 << 20;
 /// The most objects and commas in one record. Each part takes far more memory than its text once it is parsed.
 const PARTS_MAX: usize = 1 << 20;
-/// A record has a list, which has objects.
-const DEPTH_MAX: usize = 3;
+/// The record of a Redis key has an object with a list, which has objects.
+const DEPTH_MAX: usize = 4;
 
 /// Why no more objects can be read.
 #[derive(Debug)]
@@ -174,6 +174,6 @@ mod tests {
             let flaw = Objects::new(Box::new(BufReader::new(head.as_bytes().chain(repeat(byte))))).next().unwrap_err();
             assert!(format!("{flaw:?}").contains(why), "{flaw:?}");
         }
-        assert_eq!(Objects::new(Box::new(BufReader::new(repeat(b'{')))).next().unwrap().unwrap(), "{{{{");
+        assert_eq!(Objects::new(Box::new(BufReader::new(repeat(b'{')))).next().unwrap().unwrap(), "{{{{{");
     }
 }

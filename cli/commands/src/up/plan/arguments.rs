@@ -3,14 +3,15 @@
 
 use std::ffi::OsString;
 
-use driftkv_operator::spec::KVClusterSpec;
+use driftkv_operator::spec::{DatabaseSpec, KVClusterSpec};
 use driftkv_proto::v1::Mode;
 
 use super::NodePlan;
 use crate::leader;
 
-/// The command line of one node that listens for clients at `listen`; see `driftkv-node --help`.
-pub fn arguments(spec: &KVClusterSpec, node: &NodePlan, listen: &str) -> Vec<OsString> {
+/// The command line of one node that listens for clients at `listen`, and for Redis clients at `listen_redis`. See
+/// `driftkv-node --help`.
+pub fn arguments(spec: &KVClusterSpec, node: &NodePlan, listen: &str, listen_redis: Option<String>) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = Vec::new();
     let mut flag = |name: &str, value: &dyn AsRef<std::ffi::OsStr>| {
         arguments.push(name.into());
@@ -28,6 +29,8 @@ pub fn arguments(spec: &KVClusterSpec, node: &NodePlan, listen: &str) -> Vec<OsS
     flag("--listen-peer", &node.peer());
     flag("--listen-admin", &node.admin());
     flag("--listen-metrics", &node.metrics());
+    listen_redis.iter().for_each(|address| flag("--listen-redis", address));
+    spec.databases().iter().for_each(|database| flag("--redis-database", &declaration(database)));
     for (name, value) in [
         ("--replicas", u64::from(spec.replicas)),
         ("--partitions", spec.partitions.into()),
@@ -66,4 +69,9 @@ pub fn arguments(spec: &KVClusterSpec, node: &NodePlan, listen: &str) -> Vec<OsS
         arguments.push("--allow-faults".into());
     }
     arguments
+}
+
+fn declaration(database: &DatabaseSpec) -> String {
+    let allow = if database.allow.is_empty() { "none".to_owned() } else { database.allowed().join("+") };
+    format!("{},bucket={},allow={allow}", database.number, database.bucket)
 }

@@ -57,6 +57,22 @@ fn the_space_to_keep_free_reaches_the_nodes() {
 }
 
 #[test]
+fn only_a_manifest_with_databases_takes_the_sixth_port() {
+    let of = |more: &str| {
+        let text =
+            format!("apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {{name: t}}\nspec: {{{more}}}\n");
+        let plan = Plan::new(&manifest(&text, "t.yaml").unwrap(), Path::new("/data"), 7400).unwrap();
+        (plan.nodes.last().unwrap().arguments.join(" ".as_ref()).into_string().unwrap(), plan.next_steps())
+    };
+    let (flags, steps) = of("replicas: 2");
+    assert!(!(flags + &steps).to_lowercase().contains("redis"));
+    let (flags, steps) = of("replicas: 2, redis: {databases: [{number: 3, bucket: b, allow: []}]}");
+    assert!(flags.contains("--listen-redis 127.0.0.1:7415 --redis-database 3,bucket=b,allow=none "), "{flags}");
+    assert!(steps.starts_with("Redis API: 127.0.0.1:7405, 127.0.0.1:7415\n"), "{steps}");
+    assert!(steps.contains("\n  redis-cli -p 7405 -n 3 set greeting hello\n"), "{steps}");
+}
+
+#[test]
 fn a_bad_manifest_is_bad_input_and_names_file_and_field() {
     let failure = manifest(&LOCAL.replace("readQuorum: 2", "readQuorum: 4"), "local.yaml").unwrap_err();
     assert_eq!(failure.exit, Exit::Usage);
@@ -66,7 +82,7 @@ fn a_bad_manifest_is_bad_input_and_names_file_and_field() {
 #[test]
 fn ports_beyond_the_last_one_are_refused() {
     let failure = plan(65_500).unwrap_err();
-    assert!(failure.message.contains("node 4 would need port 65543"), "{}", failure.message);
+    assert!(failure.message.contains("node 4 would need port 65545"), "{}", failure.message);
 }
 
 #[test]
@@ -77,6 +93,8 @@ fn a_port_in_use_is_named_with_its_node_and_purpose() {
     let failure = plan(port - 12).unwrap().check_ports().unwrap_err();
     assert!(failure.message.contains(&format!("port {port} (admin of demo-1)")), "{}", failure.message);
     assert!(failure.hint.contains("--base-port"));
+    let failure = plan(port - 15).unwrap().check_ports().unwrap_err();
+    assert!(failure.message.contains(&format!("port {port} (Redis API of demo-1)")), "{}", failure.message);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Chooses the four ports of `up --single`, so that many such commands can start at once.
+//! Chooses the ports of `up --single`, so that many such commands can start at once.
 //! A port is reserved by a socket that is bound to it and never listens. The system lends such a port to nobody
 //! else, but lets the node listen on it. So there is no moment between choosing a port and using it.
 //! The admin port is the client port + 2 if possible, because commands with `--endpoint` look for it there.
@@ -10,6 +10,7 @@ use driftkv_proto::{ADMIN_PORT, CLIENT_PORT};
 use tokio::net::TcpSocket;
 
 use crate::error::Failure;
+use crate::up::plan::REDIS_DISTANCE;
 
 const ADMIN_DISTANCE: u16 = ADMIN_PORT - CLIENT_PORT;
 /// How many client ports are tried until one has a free admin port.
@@ -21,7 +22,9 @@ pub struct Ports {
     pub numbers: [u16; 4],
     /// Where the node listens for clients.
     pub listen: SocketAddr,
-    _reserved: Vec<Reservation>,
+    /// Where it listens for Redis clients, if it does.
+    pub redis: Option<SocketAddr>,
+    reserved: Vec<Reservation>,
 }
 
 struct Reservation {
@@ -56,11 +59,35 @@ impl Ports {
         Self::complete(listen, admin.port, vec![admin])
     }
 
+    /// Adds a free port of 127.0.0.1 for Redis clients.
+    pub fn add_free_redis(&mut self) -> Result<(), Failure> {
+        let redis = reserve(0).map_err(none_free)?;
+        self.redis = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, redis.port)));
+        self.reserved.push(redis);
+        Ok(())
+    }
+
+    /// Adds the address for Redis clients that belongs to the one for clients. A container can publish only a port
+    /// that is known in advance.
+    ///
+    /// Errors: that port does not exist, or somebody listens there.
+    pub fn add_usual_redis(&mut self) -> Result<(), Failure> {
+        let (ip, port) = (self.listen.ip(), u32::from(self.listen.port()) + u32::from(REDIS_DISTANCE));
+        let bind = |port: u16| TcpListener::bind((ip, port))?.local_addr();
+        let redis = u16::try_from(port).map_err(|_| io::Error::other("the last port is 65535")).and_then(bind);
+        let redis = redis.map_err(|error| {
+            Failure::failed(format!("cannot listen for Redis clients on port {port}: {error}"))
+                .hint("Choose another address, or leave out --listen for free ports. Nothing was started.")
+        })?;
+        self.redis = Some(redis);
+        Ok(())
+    }
+
     fn complete(listen: SocketAddr, admin: u16, mut reserved: Vec<Reservation>) -> Result<Self, Failure> {
         let (peer, metrics) = (reserve(0).map_err(none_free)?, reserve(0).map_err(none_free)?);
         let numbers = [listen.port(), peer.port, admin, metrics.port];
         reserved.extend([peer, metrics]);
-        Ok(Self { numbers, listen, _reserved: reserved })
+        Ok(Self { numbers, listen, redis: None, reserved })
     }
 }
 

@@ -14,10 +14,12 @@ use crate::base::time::Time;
 use crate::data::causality::State;
 use crate::data::map;
 use crate::data::record::state_hash;
+use crate::data::redis::Outcome;
 use crate::node::Node;
 use crate::serve::coordinator::{Role, Waiting};
 use crate::serve::maps;
 use crate::serve::quorum::Quorum;
+use crate::serve::redis;
 use crate::serve::replica::replica;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
@@ -40,6 +42,8 @@ pub(crate) struct PutOp {
     /// The owner whose copy this node holds, if it is not an owner itself.
     stands_for: Option<Incarnation>,
     has_replied: bool,
+    /// Whether it is a transaction that only the first owner runs.
+    is_ordered: bool,
     /// Whether an owner has refused because its record is damaged.
     has_met_damage: bool,
     deadline: Time,
@@ -56,6 +60,10 @@ impl PutOp {
     /// The state for which it collects copies.
     pub(crate) fn state_under_way(&self) -> Option<State> {
         State::decode(self.state.clone()).ok()
+    }
+
+    pub(crate) fn ordered_partition(&self) -> Option<PartitionId> {
+        self.is_ordered.then_some(self.partition)
     }
 
     /// Whether nothing more can come of this put. After the reply it no longer waits for late
@@ -76,7 +84,7 @@ impl Node {
         encoded: Bytes,
         applied: Option<Bytes>,
     ) -> Result<(), StoreError> {
-        let PutStart { origin, put, role, deadline, is_read_strict, .. } = start;
+        let PutStart { origin, put, role, deadline, is_read_strict, outcome, .. } = start;
         let was_applied = applied.is_some();
         let partition = self.shared.partition_of(&put.key);
         let op = PutOp {
@@ -89,21 +97,20 @@ impl Node {
             is_local_pending: true,
             stands_for: None,
             has_replied: false,
+            is_ordered: redis::is_ordered(&put),
             has_met_damage: false,
             deadline,
             // Nobody knows what the earlier attempt of a retry had read.
             has_found_all: !self.shared.is_sloppy()
                 || !put.replaces_what_it_finds()
                 || (is_read_strict && !was_applied),
-            reply: reply_to(&self.shared, &put, state, was_applied),
+            reply: outcome.map_or_else(|| reply_to(&self.shared, &put, state, was_applied), redis::reply),
             applied: applied.unwrap_or_default(),
             gate: None,
             state: encoded,
             key: put.key.clone(),
         };
-        // A crash would otherwise lose the dedup record of an increment that lives on in a later sum.
-        let counts = put.key.is_map() && map::has_counters(state) && !planted(Bug::CountLeavesBeforeSync);
-        self.send_copies(store, op, state, role, if was_applied || counts { Release::AfterSync } else { Release::Now })
+        self.send_copies(store, op, state, role, release_of(&put, state, was_applied))
     }
 
     /// Gives the put its number, and asks the nodes of its row.
@@ -329,8 +336,7 @@ impl Node {
         if !op.has_replied {
             if op.quorum.is_reached() && self.shared.is_synced(op.gate) {
                 let mut reply = op.reply.clone();
-                let (Reply::Put { achieved, .. } | Reply::Map { achieved, .. } | Reply::Get { achieved, .. }) =
-                    &mut reply;
+                let achieved = reply.achieved_mut();
                 *achieved = op.quorum.achieved();
                 achieved.is_strict &= op.has_found_all;
                 self.reply_to_put(id, Ok(reply));
@@ -377,9 +383,20 @@ impl Node {
     }
 }
 
+/// Only a fresh write may leave before it is synced here.
+fn release_of(put: &Put, state: &State, was_applied: bool) -> Release {
+    // A crash would otherwise lose the dedup record of an increment that lives on in a later sum.
+    let counts = put.key.is_map() && map::has_counters(state) && !planted(Bug::CountLeavesBeforeSync);
+    let is_unchanged = put.key.is_redis() && !state.dots().any(|(_, payload)| payload.request == put.request);
+    if was_applied || counts || is_unchanged { Release::AfterSync } else { Release::Now }
+}
+
 /// What the client of `put` is told of `state`.
 fn reply_to(shared: &Shared, put: &Put, state: &State, was_applied: bool) -> Reply {
     let (achieved, wall_ms) = (Achieved::default(), shared.wall_ms());
+    if put.intent == Intent::Transaction {
+        return redis::reply(Outcome::AppliedBefore);
+    }
     if put.intent == Intent::Update {
         let entries = maps::update_of(put).map(|update| map::counts(state, wall_ms, &update)).unwrap_or_default();
         return Reply::Map { entries, achieved, was_applied, by: None };

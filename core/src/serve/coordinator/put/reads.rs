@@ -48,10 +48,10 @@ impl Reads {
     }
 }
 
-/// Whether `put` would replace one of these values or items. An increment replaces nothing.
+/// Whether `put` would replace one of these values or items. An increment replaces nothing, and a transaction has no retry.
 fn replaces_any<'a>(put: &Put, payloads: impl Iterator<Item = &'a Payload>) -> bool {
     let mut payloads = payloads.peekable();
-    if !put.replaces_what_it_finds() || payloads.peek().is_none() {
+    if !put.replaces_what_it_finds() || put.key.is_redis() || payloads.peek().is_none() {
         return false;
     }
     let update = (put.intent == Intent::Update).then(|| maps::update_of(put));

@@ -17,6 +17,7 @@ use crate::serve::admission::Verdict;
 use crate::serve::lead::unvoted::outdo;
 use crate::serve::lead::{Lead, Task, What};
 use crate::serve::maps;
+use crate::serve::redis;
 use crate::serve::replica::{Local, Replica};
 use crate::shared::Shared;
 use crate::shared::effect::Intent;
@@ -53,6 +54,9 @@ impl Lead {
 
     pub(super) fn write_new(&mut self, replica: &mut Replica, task: Task, local: Local) -> Result<(), StoreError> {
         let What::Put(put, _) = &task.what else { return Ok(()) };
+        if put.intent == Intent::Transaction {
+            return self.run_transaction(replica, task, local);
+        }
         let nothing = State::default();
         let (write, held) = ((&**put, &nothing.context()), &local.record.state);
         let allowed = replica.quotas.check(replica.shared, write, held, &nothing);
@@ -84,6 +88,20 @@ impl Lead {
         Ok(())
     }
 
+    /// A transaction that changes nothing is answered like a read, because a majority holds the winner.
+    fn run_transaction(&mut self, replica: &mut Replica, task: Task, local: Local) -> Result<(), StoreError> {
+        let What::Put(put, _) = &task.what else { return Ok(()) };
+        let answer = match redis::lead(replica, put, &local.record.state) {
+            Ok((Some(payload), outcome)) => {
+                self.replace_winner(replica, task, local, payload, Answer::Ran(outcome));
+                return Ok(());
+            }
+            Ok((None, outcome)) => Answer::Ran(outcome),
+            Err(failure) => Answer::Refused(if put.is_retry { failure.with_unknown_outcome() } else { failure }),
+        };
+        self.finish_task(replica, task, &local.record.state, vec![replica.shared.me()], answer)
+    }
+
     /// Replaces the winner, which a majority must hold in this term.
     pub(super) fn replace_winner(
         &mut self,
@@ -97,7 +115,7 @@ impl Lead {
         let covered = Vec::from_iter(winner(&local.record.state).map(|(dot, payload)| AppliedPut::new(dot, payload)));
         replica.covered.keep_newest(replica.store, &task.key, &covered);
         let (state, encoded) = mint_in_term(replica, &task.key, local, payload);
-        let is_new = matches!(answer, Answer::Written { .. });
+        let is_new = matches!(answer, Answer::Written { .. } | Answer::Ran(_));
         self.write(replica.shared, task, (state, encoded), applied::encode(&covered), answer, is_new);
     }
 

@@ -1,8 +1,7 @@
 //! The clients of a run with maps. They update and read maps, and put, delete and read a plain key. Each seed has its
 //! own mix of requests, so that rare combinations come up.
 //!
-//! A write of unknown outcome is often retried through any node. Random faults seldom hit the few milliseconds in
-//! which only its coordinator has it, so some writes are ambushed: their node is cut off or crashes just then.
+//! A write of unknown outcome is often retried through any node. Some writes are ambushed (`ambush`).
 //! Other first attempts are held up on their way, and arrive after their retry and later writes.
 
 use std::collections::BTreeMap;
@@ -16,10 +15,10 @@ use rand::RngExt;
 
 use super::led::History;
 use crate::invariants::values::{ADDS_MAX, NAMES, SENDS_MAX, WRITES_MAX, amount};
+use crate::run::ambush::{Ambush, chance};
 use crate::run::sequel::Audience;
 use crate::run::shape::Shape;
 use crate::world::World;
-use crate::world::network::Cut;
 
 /// The clients wait until this time, so that the cluster can start.
 const BEGIN_MS: u64 = 150;
@@ -112,10 +111,7 @@ pub struct Clients {
     next: u64,
     /// The first attempts that are on their way, each with the time of its arrival.
     delayed: Vec<(Time, Put)>,
-    ambush: Option<(Time, usize)>,
-    /// The node that was ambushed last, until the network heals.
-    victim: Option<usize>,
-    heal_at: Option<Time>,
+    ambush: Ambush,
 }
 
 impl Clients {
@@ -141,9 +137,7 @@ impl Clients {
             writer: Writer::default(),
             next: 0,
             delayed: Vec::new(),
-            ambush: None,
-            victim: None,
-            heal_at: None,
+            ambush: Ambush::default(),
         }
     }
 
@@ -162,7 +156,7 @@ impl Clients {
 
     /// Lets each free client send a new request. A client that has waited too long gives up or retries.
     pub fn act(&mut self, world: &mut World) {
-        self.spring_ambush(world);
+        self.ambush.spring(world);
         for (_, put) in self.delayed.extract_if(.., |(at, _)| *at <= world.now).collect::<Vec<_>>() {
             let node = world.any_node();
             self.ask(world, node, Request::Put(put));
@@ -217,10 +211,10 @@ impl Clients {
     fn send(&mut self, world: &mut World, c: usize, request: Request, sends: u32) {
         // A node that is cut off covers its own increments with later ones, so that only its dedup
         // records know of them.
-        let node = self.victim.filter(|_| sends == 1 && chance(world, 40)).unwrap_or_else(|| world.any_node());
+        let node = self.ambush.choose_node(world, sends == 1);
         let patience_ms = world.rng.random_range(if self.shape.is_impatient { 10..150 } else { 100..500 });
-        if matches!(request, Request::Put(_)) && self.heal_at.is_none() && chance(world, self.mix.ambushed) {
-            self.ambush.get_or_insert((world.now.plus(world.rng.random_range(0..25)), node));
+        if matches!(request, Request::Put(_)) {
+            self.ambush.lay(world, node, self.mix.ambushed);
         }
         self.ask(world, node, request.clone());
         self.clients[c] = Client { doing: Some((self.next, request, sends)), until: world.now.plus(patience_ms) };
@@ -232,23 +226,6 @@ impl Clients {
             self.history.asked(self.next, &request, world.terms(node, &request), world.now);
         }
         world.ask(node, self.next, request);
-    }
-
-    fn spring_ambush(&mut self, world: &mut World) {
-        if self.heal_at.take_if(|at| *at <= world.now).is_some() {
-            world.heal();
-            self.victim = None;
-        }
-        let Some((_, node)) = self.ambush.take_if(|(at, _)| *at <= world.now) else { return };
-        match world.rng.random_range(0..4) {
-            0 if world.is_up(node) => {
-                world.crash(node);
-                world.start(node);
-            }
-            roll => world.isolate(node, if roll == 1 { Cut::Silent } else { Cut::Broken }),
-        }
-        self.victim = Some(node);
-        self.heal_at = Some(world.now.plus(world.rng.random_range(30..500)));
     }
 
     /// A new request, unless its key has had enough.
@@ -310,10 +287,6 @@ impl Audience for Clients {
 
     /// Without a leader, these clients keep no history. The node that they were about to ambush is destroyed.
     fn rewind(&mut self, _: &mut World, _: Time) {
-        (self.ambush, self.victim) = (None, None);
+        self.ambush.call_off();
     }
-}
-
-fn chance(world: &mut World, percent: u32) -> bool {
-    world.rng.random_range(0..100) < percent
 }

@@ -12,7 +12,7 @@ use driftkv_core::message::{Message, Move, Reap};
 use super::clients::Wish;
 use super::stage::{REAP_AFTER_MS, Set, Stage};
 use crate::invariants::Invariant;
-use crate::run::{Options, Outcome};
+use crate::run::{Options, Outcome, redis};
 use crate::world::network::Cut;
 use crate::world::{incarnation, member};
 
@@ -42,13 +42,14 @@ use order::{
 };
 use watches::{a_watch_arrives_during_a_slow_read, a_watched_change_reaches_only_one_owner};
 
-type Scene = (&'static str, Set, fn(&mut Stage));
+pub(in crate::run) type Scene = (&'static str, Set, fn(&mut Stage));
 
 macro_rules! scenes {
     ($($name:ident: $set:ident,)*) => {
-        const SCENES: &[Scene] = &[$((stringify!($name), Set::$set, $name)),*];
+        pub(in crate::run) const SCENES: &[Scene] = &[$((stringify!($name), Set::$set, $name)),*];
     };
 }
+pub(in crate::run) use scenes;
 
 scenes! {
     a_slow_clock_replaces_the_winner: Three,
@@ -101,13 +102,15 @@ scenes! {
 
 /// The names of all scenes.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    SCENES.iter().map(|(name, ..)| *name)
+    SCENES.iter().chain(redis::scenes::SCENES).map(|(name, ..)| *name)
 }
 
 /// Plays the scene with this name, if there is one.
 pub fn play(name: &str, options: Options) -> Option<Outcome> {
-    let (_, set, script) = SCENES.iter().find(|(known, ..)| *known == name)?;
-    let mut stage = Stage::new(*set, options);
+    let find = |scenes: &[Scene]| scenes.iter().find(|(known, ..)| *known == name).copied();
+    let of_redis = find(redis::scenes::SCENES);
+    let (_, set, script) = of_redis.or_else(|| find(SCENES))?;
+    let mut stage = Stage::new(set, of_redis.is_some(), options);
     script(&mut stage);
     Some(stage.end())
 }

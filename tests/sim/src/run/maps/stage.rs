@@ -39,7 +39,7 @@ pub enum Set {
     Led,
 }
 
-/// A cluster with one map and one plain key.
+/// A cluster with one map and one plain key. In the scripts for Redis keys, one of these takes the place of the map.
 pub struct Stage {
     pub world: World,
     pub map: Key,
@@ -51,7 +51,7 @@ pub struct Stage {
 
 impl Stage {
     /// A cluster that serves.
-    pub fn new(set: Set, options: Options) -> Stage {
+    pub fn new(set: Set, serves_redis: bool, options: Options) -> Stage {
         let replicas = if set == Set::Four { 4 } else { 3 };
         let mut config = ClusterConfig { replicas, partitions: PARTITIONS, sloppy: true, ..ClusterConfig::default() };
         match set {
@@ -68,11 +68,14 @@ impl Stage {
             cluster_ttl_ms: TTL_MS,
             write_quorum_min: 1,
             is_scripted: true,
+            serves_redis,
+            is_calm: false,
         };
         let usual = Shape::with_maps(0);
         let tuning = Tuning { sync_ms: 2, tree_interval_ms: 20, reaps: true, maps: Some(maps), ..usual.tuning };
         let shape = Shape { config, tuning, keys: 1, is_leader_mode: set == Set::Led, ..usual };
-        let (world, map, plain) = (begin(0, shape, options), Key::map(BUCKET, "k0"), Key::new(BUCKET, "k0"));
+        let map = if serves_redis { Key::redis(BUCKET.as_bytes(), "k0") } else { Key::map(BUCKET, "k0") };
+        let (world, plain) = (begin(0, shape, options), Key::new(BUCKET, "k0"));
         let mut stage = Stage { world, map, plain, shape, writer: Writer::default(), token: 0 };
         stage.wait(300);
         stage

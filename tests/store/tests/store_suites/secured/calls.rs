@@ -57,6 +57,7 @@ pub fn rows(bootstrap: v1::BootstrapRequest, token: String) -> Vec<Row> {
         row("grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", "", Needs::Identity, reflect),
         row("driftkv.v1.Peer/Foreground", "", Needs::Membership, probe.clone()),
         row("driftkv.v1.Peer/Background", "", Needs::Membership, probe),
+        row("driftkv.v1.Peer/Script", "", Needs::Membership, v1::ScriptRequest { sha1: vec![0; 20].into() }),
     ];
     rows.extend(kv_rows(token));
     rows.extend(admin_rows(bootstrap));
@@ -79,6 +80,8 @@ fn kv_rows(token: String) -> Vec<Row> {
         let put = v1::PutRequest { bucket: bucket.clone(), key: key.clone(), value, intent, ..Default::default() };
         let changes = vec![v1::Change { name: "secret-name".into(), what: Some(v1::change::What::Add(1)) }];
         let update = v1::UpdateRequest { bucket: bucket.clone(), key: key.clone(), changes, ..Default::default() };
+        let redis = Some(v1::RedisImport { overwrites: true, ..Default::default() });
+        let import = v1::UpdateRequest { bucket: bucket.clone(), key: key.clone(), redis, ..Default::default() };
         let watch = |is_map| v1::WatchRequest { get: Some(get.clone()), is_map, ..Default::default() }.encode_to_vec();
         let list = v1::ListRequest { bucket, ..Default::default() };
         let maps = v1::ListRequest { with_maps: true, with_values: true, ..list.clone() };
@@ -88,6 +91,8 @@ fn kv_rows(token: String) -> Vec<Row> {
             kv("Delete", "", write, delete.encode_to_vec()),
             kv("Put", "", write, put.encode_to_vec()),
             kv("Update", "", write, update.encode_to_vec()),
+            kv("Update", "redis", write, import.encode_to_vec()),
+            kv("GetMap", "is_redis", read, v1::GetRequest { is_redis: true, ..get.clone() }.encode_to_vec()),
             kv("GetMap", "", read, get.encode_to_vec()),
             kv("Watch", "is_map", read, watch(true)),
             kv("Watch", "", read, watch(false)),

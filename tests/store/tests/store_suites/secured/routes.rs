@@ -45,6 +45,8 @@ pub fn routes() -> Vec<Route> {
             ("PATCH /v1/buckets/{bucket}/maps/{key}", write, 200),
             ("GET /v1/buckets/{bucket}/maps/{key}", read, 200),
             ("HEAD /v1/buckets/{bucket}/maps/{key}", read, 200),
+            ("GET /v1/buckets/{bucket}/redis/{key}", read, 404),
+            ("HEAD /v1/buckets/{bucket}/redis/{key}", read, 404),
         ];
         routes.extend(rows.map(|(pattern, needs, served)| route(pattern, said, query, needs, served)));
         let wait = if query.is_empty() { "?wait=1s".to_owned() } else { format!("{query}&wait=1s") };
@@ -58,7 +60,9 @@ pub fn routes() -> Vec<Route> {
 
 #[test]
 fn every_route_has_a_row() {
-    let rows = routes().into_iter().filter(|route| route.served < 400).map(|route| route.pattern.to_owned());
+    // The rows of buckets all have a route, even if they find no key.
+    let is_offered = |route: &Route| route.served < 400 || route.needs != Needs::Identity;
+    let rows = routes().into_iter().filter(is_offered).map(|route| route.pattern.to_owned());
     let lines = OPERATIONS.iter().map(|operation| format!("{} {}", operation.method, operation.path));
     let offered = lines.flat_map(|line| [line.replace("GET ", "HEAD "), line]);
     assert_eq!(rows.collect::<BTreeSet<_>>(), offered.collect());

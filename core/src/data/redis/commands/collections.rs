@@ -1,0 +1,105 @@
+//! The commands for hashes and sets. A set is a hash whose fields are empty, so many serve both.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::{first, number};
+use crate::data::redis::draft::Draft;
+use crate::data::redis::{Frame, ScanOptions, Type};
+
+/// The most steps that the pattern of one scan may take, because the node does nothing else meanwhile.
+const MATCH_STEPS_MAX: usize = 4 << 20;
+
+fn kind_of(command: &str) -> Type {
+    if command.starts_with('H') { Type::Hash } else { Type::Set }
+}
+
+pub(super) fn put_fields(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let (pairs @ [_, ..], []) = words.as_chunks() else { return Err(Frame::wrong_arity(command)) };
+    let added = draft.put(Type::Hash, pairs.iter().map(|[name, value]| (name.clone(), value.clone())).collect())?;
+    Ok(if command == "HSET" { Frame::count(added) } else { Frame::OK })
+}
+
+pub(super) fn put_members(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    draft.put(Type::Set, words.iter().map(|member| (member.clone(), Bytes::new())).collect()).map(Frame::count)
+}
+
+pub(super) fn put_if_missing(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let ([name, value], _) = first(words)?;
+    if draft.fields(Type::Hash)?.contains_key(name) {
+        return Ok(false.into());
+    }
+    draft.put(Type::Hash, BTreeMap::from([(name.clone(), value.clone())])).map(Frame::count)
+}
+
+pub(super) fn increment(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let ([name, amount], _) = first(words)?;
+    draft.add(Type::Hash, name, number(amount)?, "hash value is not an integer").map(Frame::Integer)
+}
+
+pub(super) fn remove(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    draft.remove(kind_of(command), words).map(Frame::count)
+}
+
+pub(super) fn get(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let ([name], _) = first(words)?;
+    Ok(Frame::bulk(draft.fields(Type::Hash)?.get(name)))
+}
+
+pub(super) fn get_many(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let fields = draft.fields(Type::Hash)?;
+    Ok(Frame::Array(words.iter().map(|name| Frame::bulk(fields.get(name))).collect()))
+}
+
+pub(super) fn length(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let ([name], _) = first(words)?;
+    Ok(Frame::count(draft.fields(Type::Hash)?.get(name).map_or(0, Bytes::len)))
+}
+
+pub(super) fn has(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let ([name], _) = first(words)?;
+    Ok(draft.fields(kind_of(command))?.contains_key(name).into())
+}
+
+pub(super) fn has_many(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let members = draft.fields(Type::Set)?;
+    Ok(Frame::Array(words.iter().map(|member| members.contains_key(member).into()).collect()))
+}
+
+pub(super) fn count(draft: &mut Draft, command: &str, _: &[Bytes]) -> Result<Frame, Frame> {
+    Ok(Frame::count(draft.fields(kind_of(command))?.len()))
+}
+
+pub(super) fn all(draft: &mut Draft, command: &str, _: &[Bytes]) -> Result<Frame, Frame> {
+    let fields = draft.fields(kind_of(command))?;
+    Ok(match command {
+        "HGETALL" => Frame::Map(bulks(fields.iter().flat_map(|(name, value)| [name, value]))),
+        "HKEYS" => Frame::Array(bulks(fields.keys())),
+        "HVALS" => Frame::Array(bulks(fields.values())),
+        _ => Frame::Set(bulks(fields.keys())),
+    })
+}
+
+/// The first page has everything.
+pub(super) fn scan(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let (([cursor], options), kind) = (first(words)?, kind_of(command));
+    ScanOptions::cursor(cursor)?;
+    let fields = draft.fields(kind)?;
+    let options = if fields.is_empty() { ScanOptions::default() } else { ScanOptions::parse(options)? };
+    if options.kind.is_some() || (options.omits_values && kind == Type::Set) {
+        return Err(Frame::syntax_error());
+    }
+    let steps = options.pattern.iter().flat_map(|pattern| fields.keys().map(|name| pattern.cost(name.len())));
+    if steps.sum::<usize>() > MATCH_STEPS_MAX {
+        return Err(draft.exceed("matching these names is beyond the limit of driftkv; use a shorter pattern, or none"));
+    }
+    let width = if kind == Type::Hash && !options.omits_values { 2 } else { 1 };
+    let found = fields.iter().filter(|(name, _)| options.takes(name));
+    let found = bulks(found.flat_map(|(name, value)| [name, value].into_iter().take(width)));
+    Ok(Frame::Array(vec![Frame::Bulk("0".into()), Frame::Array(found)]))
+}
+
+fn bulks<'a>(all: impl Iterator<Item = &'a Bytes>) -> Vec<Frame> {
+    all.cloned().map(Frame::Bulk).collect()
+}

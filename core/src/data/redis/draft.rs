@@ -1,0 +1,205 @@
+//! A key while the commands of a transaction work on it: its plain value, and the edits that have led there.
+//!
+//! Invariant: a method that fails changes nothing.
+//! Not here: the items that the edits become (`apply`).
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::{Frame, Interrupt, Type, Value, integer};
+use crate::base::config::Limits;
+use crate::base::planted::{Bug, planted};
+use crate::data::map::COUNT_MAX;
+
+/// The value of a key as the next command finds it.
+#[derive(Clone, Debug)]
+pub(super) struct Draft {
+    pub(super) value: Option<Value>,
+    pub(super) edits: Edits,
+    /// One moment holds for the whole transaction.
+    pub(super) wall_ms: u64,
+    pub(super) limits: Limits,
+    /// Whether a write may be concurrent with others. It is then written even if it changes nothing here.
+    pub(super) has_rivals: bool,
+    /// Whether it has written a field or a count, even if that is gone again.
+    pub(super) has_written: bool,
+    /// The limit that a command has met. Redis would have run it, so the others must not take effect without it.
+    pub(super) interrupt: Option<Interrupt>,
+    /// The size of `value`.
+    bytes: usize,
+}
+
+/// What a transaction has done to the value that it found.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Edits {
+    /// All that it found is gone. What it has written since belongs to a new generation.
+    pub(super) is_cleared: bool,
+    pub(super) names: BTreeMap<Bytes, Edit>,
+    pub(super) has_chosen_expiry: bool,
+}
+
+/// What it has done to one name, in this order.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Edit {
+    pub(super) removes: bool,
+    pub(super) field: Option<Bytes>,
+    pub(super) amount: Option<i64>,
+    /// Whether the transaction has brought the name. Its remove then leaves no edit, so edits stay within the limits too.
+    is_new: bool,
+}
+
+impl Edits {
+    fn of(&mut self, name: Bytes, is_known: bool) -> &mut Edit {
+        self.names.entry(name).or_insert(Edit { is_new: !is_known, ..Edit::default() })
+    }
+
+    /// Whether they write a field or a count.
+    pub(super) fn adds_items(&self) -> bool {
+        self.names.values().any(|edit| edit.field.is_some() || edit.amount.is_some())
+    }
+}
+
+impl Draft {
+    pub(super) fn new(value: Option<Value>, wall_ms: u64, limits: Limits, has_rivals: bool) -> Draft {
+        let bytes = value.as_ref().map_or(0, Value::size);
+        Draft {
+            value,
+            edits: Edits::default(),
+            wall_ms,
+            limits,
+            has_rivals,
+            has_written: false,
+            interrupt: None,
+            bytes,
+        }
+    }
+
+    /// The fields, of which a missing key has none. Errors: the key has another type.
+    pub(super) fn fields(&self, kind: Type) -> Result<&BTreeMap<Bytes, Bytes>, Frame> {
+        static NONE: BTreeMap<Bytes, Bytes> = BTreeMap::new();
+        match &self.value {
+            None => Ok(&NONE),
+            Some(value) if value.kind == kind => Ok(&value.fields),
+            Some(_) => Err(Frame::Error(Bytes::from_static(
+                b"WRONGTYPE Operation against a key holding the wrong kind of value",
+            ))),
+        }
+    }
+
+    /// Errors: the key is no string.
+    pub(super) fn string(&self) -> Result<Option<&Bytes>, Frame> {
+        Ok(self.fields(Type::String)?.values().next())
+    }
+
+    /// Notes a limit, and returns the error for the command that has met it.
+    pub(super) fn exceed(&mut self, why: impl std::fmt::Display) -> Frame {
+        self.interrupt.get_or_insert(Interrupt::Limit(why.to_string()));
+        Frame::error(why)
+    }
+
+    pub(super) fn expires_ms(&self) -> Option<u64> {
+        self.value.as_ref()?.expires_ms
+    }
+
+    /// Writes fields, and returns how many of their names are new.
+    pub(super) fn put(&mut self, kind: Type, fields: BTreeMap<Bytes, Bytes>) -> Result<usize, Frame> {
+        let added = self.make_room(kind, &fields)?;
+        for (name, field) in fields {
+            let value = self.value.get_or_insert(Value { kind, fields: BTreeMap::new(), expires_ms: None });
+            let is_known = value.fields.insert(name.clone(), field.clone()).is_some();
+            if !is_known || kind != Type::Set || self.has_rivals {
+                let edit = self.edits.of(name, is_known);
+                (edit.removes, edit.field, edit.amount) = (true, Some(field), None);
+                self.has_written = true;
+            }
+        }
+        Ok(added)
+    }
+
+    /// Begins a new generation with this value.
+    pub(super) fn replace(&mut self, Value { kind, fields, expires_ms }: Value) -> Result<(), Frame> {
+        let mut next = Draft::new(None, self.wall_ms, self.limits, self.has_rivals);
+        next.clear();
+        next.put(kind, fields).inspect_err(|_| self.interrupt = next.interrupt.take())?;
+        expires_ms.into_iter().for_each(|at_ms| next.expire(Some(at_ms)));
+        let has_written = self.has_written || next.value.is_some();
+        *self = Draft { interrupt: self.interrupt.take(), has_written, ..next };
+        Ok(())
+    }
+
+    /// Adds to a number, and returns the sum. `no_number` is the error for a field that is none.
+    pub(super) fn add(&mut self, kind: Type, name: &Bytes, amount: i64, no_number: &str) -> Result<i64, Frame> {
+        let count = self.fields(kind)?.get(name).map_or(Some(0), |field| integer(field));
+        let sum = count.ok_or_else(|| Frame::error(no_number))?.checked_add(amount);
+        let sum = sum.ok_or_else(|| Frame::error("increment or decrement would overflow"))?;
+        if sum.unsigned_abs().max(amount.unsigned_abs()) > COUNT_MAX {
+            return Err(self.exceed("increment or decrement would overflow the limit of driftkv, which is 2^53"));
+        }
+        let fields = BTreeMap::from([(name.clone(), Bytes::from(sum.to_string()))]);
+        let is_known = self.make_room(kind, &fields)? == 0;
+        self.value.get_or_insert(Value { kind, fields: BTreeMap::new(), expires_ms: None }).fields.extend(fields);
+        let added = self.edits.of(name.clone(), is_known).amount.get_or_insert(0);
+        (*added, self.has_written) = (added.wrapping_add(amount), true);
+        Ok(sum)
+    }
+
+    /// Removes names, and returns how many of them were there.
+    pub(super) fn remove(&mut self, kind: Type, names: &[Bytes]) -> Result<usize, Frame> {
+        let count = self.fields(kind)?.len();
+        let Some(Value { fields, .. }) = &mut self.value else { return Ok(0) };
+        for name in names {
+            if let Some(field) = fields.remove(name) {
+                self.bytes -= name.len() + field.len();
+                if self.edits.names.remove(name).is_none_or(|edit| !edit.is_new) {
+                    self.edits.names.insert(name.clone(), Edit { removes: true, ..Edit::default() });
+                }
+            }
+        }
+        let left = fields.len();
+        if left == 0 {
+            self.clear();
+        }
+        Ok(count - left)
+    }
+
+    pub(super) fn clear(&mut self) {
+        (self.value, self.bytes, self.edits) = (None, 0, Edits { is_cleared: true, ..Edits::default() });
+    }
+
+    /// Chooses when a key that exists is gone; `None` is never.
+    pub(super) fn expire(&mut self, expires_ms: Option<u64>) {
+        if expires_ms.is_some_and(|at_ms| at_ms <= self.wall_ms) {
+            return self.clear();
+        }
+        if let Some(value) = self.value.as_mut().filter(|it| self.has_rivals || expires_ms.or(it.expires_ms).is_some())
+        {
+            (value.expires_ms, self.edits.has_chosen_expiry) = (expires_ms, true);
+            let edit = |field: &Bytes| Edit { removes: true, field: Some(field.clone()), ..Edit::default() };
+            let again = value.fields.iter().take_while(|_| planted(Bug::ExpireWritesFields));
+            self.edits.names.extend(again.map(|(name, field)| (name.clone(), edit(field))));
+        }
+    }
+
+    /// Counts `new` towards the size, and returns how many of its names are new. Merges may have made a key too large,
+    /// so only growth is refused.
+    fn make_room(&mut self, kind: Type, new: &BTreeMap<Bytes, Bytes>) -> Result<usize, Frame> {
+        let (fields, mut added, mut bytes) = (self.fields(kind)?, 0, self.bytes);
+        for (name, field) in new {
+            let old = fields.get(name);
+            added += usize::from(old.is_none());
+            bytes = bytes + name.len() + field.len() - old.map_or(0, |old| name.len() + old.len());
+        }
+        let Limits { names_max, value_bytes_max, .. } = self.limits;
+        if added > 0 && fields.len() + added > names_max as usize {
+            let why = format!("the key would have more than {names_max} fields or members (limits.namesMax)");
+            return Err(self.exceed(why));
+        }
+        if bytes > self.bytes.max(value_bytes_max as usize) {
+            let why = format!("the key would have {bytes} bytes; allowed are {value_bytes_max} (limits.valueBytesMax)");
+            return Err(self.exceed(why));
+        }
+        self.bytes = bytes;
+        Ok(added)
+    }
+}

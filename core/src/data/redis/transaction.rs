@@ -1,0 +1,312 @@
+//! The steps that one request takes on one key. A command, a `MULTI` block and a script are all transactions.
+//! One that writes travels as the value of a put, so forwards need nothing new.
+//!
+//! `1 (u8) | grows (u8) | is ordered (u8) | is watched (u8) | version (u128, if watched) | count (u32) | steps`
+//!
+//! As in Redis, a step that fails does not undo the others. Invariant: a transaction that meets one of our own limits
+//! writes nothing.
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use super::apply::apply;
+use super::draft::Draft;
+use super::{Allowance, Command, Frame, Interpreter, Interrupt, Outcome, Script, Snapshot, Value, View, put_bytes};
+use crate::base::codec::{Malformed, Reader};
+use crate::base::config::Limits;
+use crate::data::causality::State;
+use crate::data::map::Author;
+use crate::data::map::whole::LEADER;
+
+/// The most steps of one transaction.
+pub const STEPS_MAX: usize = 1_024;
+/// The most scripts among them.
+pub const SCRIPTS_MAX: usize = 16;
+/// How much larger than a key the replies of a transaction may be, and that of a script.
+const REPLY_BYTES_MORE: usize = 8 << 20;
+const SCRIPT_REPLY_BYTES_MORE: usize = 1 << 20;
+const VERSION: u8 = 1;
+
+/// The steps for one key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Transaction {
+    /// In their order.
+    pub steps: Vec<Step>,
+    /// The version that the key must still have. Only a leader knows versions.
+    pub watched: Option<u128>,
+}
+
+/// One step, which has one reply.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// A command, with the words that follow its key.
+    Command(&'static Command, Vec<Bytes>),
+    /// A script.
+    Script(Script),
+    /// Gives the key a whole value from an export or from another key, and replies whether it did.
+    Restore {
+        /// `None` deletes it.
+        value: Option<Value>,
+        /// Otherwise a key that exists stays as it is.
+        overwrites: bool,
+    },
+}
+
+/// Where a transaction runs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Context<'a> {
+    pub(crate) key: &'a Bytes,
+    pub(crate) limits: Limits,
+    pub(crate) interpreter: Option<Interpreter>,
+}
+
+/// A transaction that has run.
+#[derive(Debug)]
+pub(crate) struct Ran {
+    pub(crate) replies: Vec<Frame>,
+    /// `None` if it has changed nothing.
+    pub(crate) state: Option<State>,
+    /// Whether the key is new or larger.
+    pub(crate) has_grown: bool,
+}
+
+impl Step {
+    /// Whether it can change its key.
+    pub fn is_write(&self) -> bool {
+        !matches!(self, Step::Command(command, _) if !command.is_write())
+    }
+
+    /// What its database must allow.
+    pub fn needs(&self) -> Option<Allowance> {
+        match self {
+            Step::Command(command, words) => command.needs_for(words),
+            Step::Script(_) => Some(Allowance::Scripts),
+            Step::Restore { .. } => None,
+        }
+    }
+
+    /// Whether it is a write with a small reply. Adjacent ones of a pipeline can share a transaction.
+    pub fn is_brief(&self) -> bool {
+        matches!(self, Step::Command(command, words) if !command.returns_value(words))
+    }
+
+    /// Whether it must run at the first owner of its key, because its reply depends on what it finds.
+    pub fn is_ordered(&self) -> bool {
+        match self {
+            Step::Command(command, words) => command.is_ordered(words),
+            Step::Script(_) => true,
+            Step::Restore { overwrites, .. } => !overwrites,
+        }
+    }
+
+    /// About how many bytes it has.
+    pub fn size(&self) -> usize {
+        let sum = |words: &[Bytes]| words.iter().map(|word| size_of_val(word) + word.len()).sum::<usize>();
+        size_of::<Step>()
+            + match self {
+                Step::Command(_, words) => sum(words),
+                Step::Script(script) => script.text.len() + sum(&script.arguments),
+                Step::Restore { value, .. } => value.as_ref().map_or(0, Value::size),
+            }
+    }
+
+    fn may_grow(&self) -> bool {
+        match self {
+            Step::Command(command, _) => command.may_grow(),
+            Step::Script(_) => true,
+            Step::Restore { value, .. } => value.is_some(),
+        }
+    }
+
+    fn run(&self, draft: &mut Draft, context: Context) -> Frame {
+        match self {
+            Step::Command(command, words) => command.run(draft, words),
+            Step::Script(script) => {
+                let key = Some(context.key).filter(|_| script.key_count > 0);
+                let Some(interpret) = context.interpreter else { return draft.exceed("this node runs no scripts") };
+                match interpret(script, context.key, &mut |words| call_from_script(draft, key, words)) {
+                    Ok(reply) if reply.size() <= context.limits.value_bytes_max as usize + SCRIPT_REPLY_BYTES_MORE => {
+                        reply
+                    }
+                    Ok(_) => {
+                        draft.exceed("the reply of the script is beyond the limit of driftkv, which is a key and 1 MiB")
+                    }
+                    Err(interrupt) => {
+                        draft.interrupt.get_or_insert(interrupt);
+                        Frame::Nil
+                    }
+                }
+            }
+            Step::Restore { overwrites: false, .. } if draft.value.is_some() => false.into(),
+            Step::Restore { value: None, .. } => {
+                draft.clear();
+                true.into()
+            }
+            Step::Restore { value: Some(value), .. } => {
+                // Merges can exceed the limits, so what they have made must be allowed to return.
+                draft.limits = context.limits.for_imports();
+                let restored = draft.replace(value.clone());
+                draft.limits = context.limits;
+                restored.map_or_else(|error| error, |()| true.into())
+            }
+        }
+    }
+
+    fn write(&self, out: &mut BytesMut) {
+        let mut put_words = |kind: u8, first: &[u8], number: u32, words: &[Bytes]| {
+            out.put_u8(kind);
+            put_bytes(out, first);
+            out.put_u32(number);
+            out.put_u32(words.len() as u32);
+            words.iter().for_each(|word| put_bytes(out, word));
+        };
+        match self {
+            Step::Command(command, words) => put_words(0, command.name.as_bytes(), 0, words),
+            Step::Script(Script { text, key_count, arguments }) => put_words(1, text, *key_count, arguments),
+            Step::Restore { value, overwrites } => {
+                out.put_slice(&[2, u8::from(*overwrites)]);
+                Value::write(value.as_ref(), out);
+            }
+        }
+    }
+
+    fn read(r: &mut Reader) -> Result<Step, Malformed> {
+        let kind = r.u8()?;
+        if kind == 2 {
+            return Ok(Step::Restore { overwrites: r.flag()?, value: Value::read(r)? });
+        }
+        let (first, key_count) = (r.bytes()?, r.u32()?);
+        let words = (0..r.count(4)?).map(|_| r.bytes()).collect::<Result<_, _>>()?;
+        match (kind, Command::find(&first)) {
+            (0, Some(command)) => Ok(Step::Command(command, words)),
+            (1, _) => Ok(Step::Script(Script { text: first, key_count, arguments: words })),
+            _ => Err(Malformed("unknown step")),
+        }
+    }
+}
+
+/// A script can decide anything, so it needs no allowance for the commands that it calls.
+fn call_from_script(draft: &mut Draft, key: Option<&Bytes>, mut words: Vec<Bytes>) -> Frame {
+    let name = if words.is_empty() { Bytes::new() } else { words.remove(0) };
+    let call = match (Command::find(&name), &name.to_ascii_uppercase()[..], words.is_empty()) {
+        (Some(command), ..) => command.call(words),
+        (None, b"PING", true) => return Frame::Status("PONG".into()),
+        (None, b"TIME", true) => {
+            let parts = [draft.wall_ms / 1_000, draft.wall_ms % 1_000 * 1_000];
+            return Frame::Array(parts.map(|part| Frame::Bulk(part.to_string().into())).into());
+        }
+        _ => {
+            let name = String::from_utf8_lossy(name.get(..64).unwrap_or(&name));
+            return draft
+                .exceed(format_args!("unknown command '{name}': a script of driftkv calls only commands for its key"));
+        }
+    };
+    match call {
+        Err(error) => error,
+        Ok(call) if call.steps.iter().any(|(other, _)| Some(other) != key) => {
+            draft.exceed("a script of driftkv reaches only the one key that it declares")
+        }
+        Ok(call) => {
+            let run = |(_, step): &(Bytes, Step)| match step {
+                Step::Command(command, words) => command.run(draft, words),
+                Step::Script(_) | Step::Restore { .. } => Frame::syntax_error(),
+            };
+            call.combine.reply(call.steps.iter().map(run).collect())
+        }
+    }
+}
+
+impl Transaction {
+    /// One with a single step.
+    pub fn of(step: Step) -> Transaction {
+        Transaction { steps: vec![step], watched: None }
+    }
+
+    /// Whether it can change its key. Any other one needs only a read.
+    pub fn is_write(&self) -> bool {
+        self.steps.iter().any(Step::is_write)
+    }
+
+    /// Its form as the value of a put.
+    pub fn encode(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(32 + self.steps.iter().map(Step::size).sum::<usize>());
+        let (grows, is_ordered) = (self.steps.iter().any(Step::may_grow), self.steps.iter().any(Step::is_ordered));
+        out.put_slice(&[VERSION, grows.into(), is_ordered.into(), self.watched.is_some().into()]);
+        self.watched.into_iter().for_each(|version| out.put_u128(version));
+        out.put_u32(self.steps.len() as u32);
+        self.steps.iter().for_each(|step| step.write(&mut out));
+        out.freeze()
+    }
+
+    /// Reads an encoding. The words share the buffer.
+    pub fn decode(bytes: Bytes) -> Result<Transaction, Malformed> {
+        let mut r = Reader::new(bytes);
+        if r.u8()? != VERSION {
+            return Err(Malformed("unknown version of a transaction"));
+        }
+        let (_grows, _is_ordered, is_watched) = (r.flag()?, r.flag()?, r.flag()?);
+        let watched = is_watched.then(|| r.u128()).transpose()?;
+        let steps: Vec<Step> = (0..r.count(3)?).map(|_| Step::read(&mut r)).collect::<Result<_, _>>()?;
+        r.end()?;
+        let transaction = Transaction { steps, watched };
+        if transaction.is_within_limits() { Ok(transaction) } else { Err(Malformed("too many steps")) }
+    }
+
+    /// Whether it has at most [`STEPS_MAX`] steps and [`SCRIPTS_MAX`] scripts.
+    pub fn is_within_limits(&self) -> bool {
+        let scripts = self.steps.iter().filter(|step| matches!(step, Step::Script(_)));
+        self.steps.len() <= STEPS_MAX && scripts.count() <= SCRIPTS_MAX
+    }
+
+    /// Whether the transaction with this encoding adds no bytes to its key.
+    pub(crate) fn only_removes(encoded: &[u8]) -> bool {
+        encoded.get(1) == Some(&0)
+    }
+
+    /// Whether the transaction with this encoding must run at the first owner of its key.
+    pub(crate) fn is_ordered(encoded: &[u8]) -> bool {
+        encoded.get(2) == Some(&1)
+    }
+
+    /// The same encoding for a transaction that runs at the first owner whatever its steps are.
+    pub(crate) fn order(encoded: Bytes) -> Bytes {
+        let mut encoded = BytesMut::from(encoded);
+        encoded.iter_mut().skip(2).take(1).for_each(|is_ordered| *is_ordered = 1);
+        encoded.freeze()
+    }
+
+    /// Answers a transaction that only reads.
+    pub fn read(&self, key: &Bytes, snapshot: Snapshot, limits: Limits) -> Result<Outcome, Interrupt> {
+        if self.watched.is_some_and(|version| version != snapshot.version) {
+            return Ok(Outcome::Aborted);
+        }
+        let mut draft = Draft::new(snapshot.value, snapshot.wall_ms, limits, false);
+        self.run(&mut draft, Context { key, limits, interpreter: None }).map(Outcome::Ran)
+    }
+
+    /// Runs it on `before`.
+    pub(crate) fn write(&self, before: &State, author: Author, context: Context) -> Result<Ran, Interrupt> {
+        let view = View::of(before, author.wall_ms);
+        let mut draft = Draft::new(view.value.clone(), author.wall_ms, context.limits, author.actor != LEADER);
+        let replies = self.run(&mut draft, context)?;
+        let has_grown = draft.value.as_ref().map(Value::size) > view.value.as_ref().map(Value::size);
+        // `WATCH` must notice a key that has come and gone.
+        let is_noticed = draft.has_written && author.actor == LEADER;
+        let state = apply(before, &view, &draft, author).or_else(|| is_noticed.then(|| before.clone()));
+        Ok(Ran { replies, state, has_grown })
+    }
+
+    fn run(&self, draft: &mut Draft, context: Context) -> Result<Vec<Frame>, Interrupt> {
+        let (mut bytes, bytes_max) = (0, context.limits.value_bytes_max as usize + REPLY_BYTES_MORE);
+        let run = |step: &Step| {
+            let reply = step.run(draft, context);
+            bytes += reply.size();
+            if bytes > bytes_max {
+                draft.exceed(format_args!(
+                    "the replies for one key are beyond the limit of driftkv, which is {bytes_max} bytes"
+                ));
+            }
+            draft.interrupt.take().map_or(Ok(reply), Err)
+        };
+        self.steps.iter().map(run).collect()
+    }
+}

@@ -1,0 +1,28 @@
+//! What a client is told of the fold of its read.
+
+use bytes::Bytes;
+
+use crate::base::id::Key;
+use crate::base::planted::{Bug, planted};
+use crate::data::causality::State;
+use crate::data::{map, redis};
+use crate::shared::Shared;
+use crate::shared::effect::{Achieved, Reply};
+
+pub(super) fn shown(shared: &Shared, key: &Key, fold: &State, achieved: Achieved) -> Reply {
+    let wall_ms = shared.wall_ms();
+    if key.is_map() {
+        return Reply::Map { entries: map::entries(fold, wall_ms), achieved, was_applied: false, by: None };
+    }
+    if key.is_redis() {
+        return Reply::Redis { outcome: redis::Outcome::Read(redis::read(fold, false, wall_ms)), achieved, by: None };
+    }
+    let mut siblings = fold.live(wall_ms);
+    let hides = || shared.settings.buckets.get(key.bucket()).is_some_and(|b| b.conflicts != Default::default());
+    if planted(Bug::ReadGoesBySetting) && !hides() {
+        siblings = fold.dots().map(|(_, payload)| payload.clone()).filter(|p| p.lives(wall_ms)).collect();
+    }
+    let context = fold.context();
+    let context = if context.0.is_empty() { Bytes::new() } else { context.to_token(shared.cluster_id(), key) };
+    Reply::Get { siblings, context, achieved, by: None }
+}

@@ -1,0 +1,187 @@
+//! Chooses the owner that runs a transaction. One whose replies depend on what it finds goes to the *first owner*: the
+//! first reader in its row that can be reached and is not stopping. They are exact while all nodes agree who that is.
+//!
+//! In a rollout or a move, nodes learn of a new first owner at different times. So that owner asks all members before
+//! it begins. Each answers once it knows as much, and has finished the transactions that are no longer its own. A
+//! stopping node asks too, so that no forward is under way when it ends.
+//!
+//! Invariant: a transaction that must wait is refused before it has any effect, and its listener sends it again.
+//! No promise about data rests on this. A member that does not answer is passed over in the end.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::id::{Incarnation, PartitionId};
+use crate::base::planted::{Bug, planted};
+use crate::base::time::Time;
+use crate::placement::chain::LEVEL;
+use crate::serve::admission::DiskAdmission;
+use crate::serve::coordinator::{Role, Route};
+use crate::shared::Shared;
+use crate::shared::effect::{Origin, Put};
+use crate::shared::message::{Handover as Note, Message};
+use crate::shared::operation::Owner;
+use crate::shared::outbox::Release;
+
+/// A round waits for its answers for so many replica timeouts. A node that has sent transactions here for as long
+/// cannot reach their first owner, so they run here after all.
+const PATIENCE: u64 = 4;
+/// How soon a round asks again.
+const AGAIN_MS: u64 = 10;
+/// A dispute about the first owner is over when no transaction has come for so long.
+const DISPUTE_PAUSE_MS: u64 = 10_000;
+
+/// What this node knows about who runs ordered transactions.
+#[derive(Debug, Default)]
+pub(crate) struct Handover {
+    /// The version of the layout under which the last round began. It holds for all rows that are not newer.
+    settled: Option<u64>,
+    round: Option<Round>,
+    /// Whether a round has ended in this boot. The first one also waits for the members that have no link yet.
+    has_waited: bool,
+    /// The peers that have said that they are stopping.
+    stopping: BTreeSet<Incarnation>,
+    /// When each peer first and last sent a transaction that seemed to belong to another owner.
+    disputes: BTreeMap<Incarnation, (Time, Time)>,
+}
+
+#[derive(Debug)]
+struct Round {
+    op: u64,
+    version: u64,
+    awaited: BTreeSet<Incarnation>,
+    ask_at: Time,
+    until: Time,
+}
+
+impl Handover {
+    /// Where the transaction in `put` runs.
+    pub(crate) fn route(&mut self, shared: &mut Shared, admission: &DiskAdmission, origin: Origin, put: &Put) -> Route {
+        let (partition, me) = (shared.partition_of(&put.key), shared.me());
+        let is_owner = shared.is_primary(partition, me);
+        if !super::is_ordered(put) || planted(Bug::AnyOwnerIncrements) {
+            let others = self.owners(shared, partition);
+            let other = others.min_by_key(|owner| admission.is_full_at(*owner, shared.now()));
+            return if is_owner { Route::Here(Role::Primary) } else { other.map_or(Route::Nowhere, Route::Forward) };
+        }
+        let Some(first) = self.owners(shared, partition).next() else { return Route::Nowhere };
+        match origin {
+            _ if first == me && self.is_settled(shared, partition) => Route::Here(Role::Primary),
+            _ if first == me => Route::Later,
+            Origin::Forwarded { from, .. } if is_owner && self.dispute(shared, from) => Route::Here(Role::Primary),
+            _ => Route::Forward(first),
+        }
+    }
+
+    /// The readers that take transactions, in the order of their row.
+    fn owners<'a>(&'a self, shared: &'a Shared, partition: PartitionId) -> impl Iterator<Item = Incarnation> + 'a {
+        shared.primaries(partition).into_iter().filter(move |owner| match *owner == shared.me() {
+            true => !shared.is_stopping,
+            false => shared.peers.is_answering(*owner, shared.now()) && !self.stopping.contains(owner),
+        })
+    }
+
+    /// Whether nobody else runs the transactions of this partition. If that is not known, a round finds out.
+    fn is_settled(&mut self, shared: &mut Shared, partition: PartitionId) -> bool {
+        let since = shared.layout.as_ref().map_or(0, |layout| layout.since(partition));
+        if self.settled < Some(since) && self.round.is_none() {
+            self.begin_round(shared);
+        }
+        self.settled >= Some(since) || planted(Bug::FirstOwnerAsksNobody)
+    }
+
+    /// Notes that `from` takes this node for the first owner. Returns whether that has gone on for too long.
+    fn dispute(&mut self, shared: &Shared, from: Incarnation) -> bool {
+        let now = shared.now();
+        let (first, last) = self.disputes.entry(from).or_insert((now, now));
+        if std::mem::replace(last, now).until(now) > DISPUTE_PAUSE_MS {
+            *first = now;
+        }
+        first.until(now) >= PATIENCE * shared.settings.replica_timeout_ms
+    }
+
+    /// Tells the members that this node takes no more transactions.
+    pub(crate) fn begin_stop(&mut self, shared: &mut Shared) {
+        if shared.settings.serves_redis && shared.leader().is_none() && shared.not_ready().is_none() {
+            self.has_waited = true;
+            self.begin_round(shared);
+        }
+    }
+
+    fn begin_round(&mut self, shared: &mut Shared) {
+        let (op, version, now) =
+            (shared.outbox.new_op(Owner::Round).number, shared.outbox.layout_version, shared.now());
+        let awaited = shared.other_members().into_iter().collect();
+        self.round = Some(Round {
+            op,
+            version,
+            awaited,
+            ask_at: now,
+            until: now.plus(PATIENCE * shared.settings.replica_timeout_ms),
+        });
+        self.tick(shared);
+    }
+
+    /// Asks the members that have not answered, or ends the round.
+    pub(crate) fn tick(&mut self, shared: &mut Shared) {
+        let Some(round) = &mut self.round else { return };
+        round.awaited.retain(|member| match shared.peers.level(*member) {
+            Some(level) => level >= LEVEL && shared.peers.is_answering(*member, shared.now()),
+            None => !self.has_waited,
+        });
+        if round.awaited.is_empty() || shared.now() >= round.until {
+            (self.settled, self.round, self.has_waited) = (Some(round.version), None, true);
+        } else if shared.now() >= round.ask_at {
+            round.ask_at = shared.now().plus(AGAIN_MS);
+            let note = Note::Ask { op: round.op, is_stopping: shared.is_stopping };
+            for member in round.awaited.iter().filter(|member| shared.peers.is_linked(**member)) {
+                shared.outbox.send(Release::Now, *member, Message::Handover(note));
+            }
+        }
+    }
+
+    /// Takes a message that was sent under the layout `version`. `running`: the partitions of the ordered transactions
+    /// that this node has begun. `is_forwarding`: whether it waits for the sender to answer a forward.
+    pub(crate) fn on_message(
+        &mut self,
+        shared: &mut Shared,
+        (from, version, note): (Incarnation, u64, Note),
+        mut running: impl Iterator<Item = PartitionId>,
+        is_forwarding: bool,
+    ) {
+        let (op, is_stopping) = match note {
+            Note::Ask { op, is_stopping } => (op, is_stopping),
+            Note::Done { op } => {
+                self.round.iter_mut().filter(|round| round.op == op).for_each(|round| _ = round.awaited.remove(&from));
+                return self.tick(shared);
+            }
+        };
+        self.disputes.clear();
+        // This node may be the next first owner of some rows, and answers that came earlier say nothing about those.
+        if is_stopping && shared.is_member(from) && self.stopping.insert(from) && !shared.is_stopping {
+            (self.settled, self.round) = (None, None);
+        }
+        let is_own = |partition| self.owners(shared, partition).next() == Some(shared.me());
+        let is_done = match is_stopping {
+            true => !is_forwarding,
+            false => {
+                shared.outbox.layout_version >= version
+                    && shared.peers.is_answering(from, shared.now())
+                    && running.all(is_own)
+            }
+        };
+        if is_done {
+            shared.outbox.send(Release::Now, from, Message::Handover(Note::Done { op }));
+        }
+    }
+
+    /// The link to `peer` is new, so it leads to a process that has not said that it stops.
+    pub(crate) fn on_link_up(&mut self, peer: Incarnation) {
+        self.stopping.remove(&peer);
+        self.disputes.clear();
+    }
+
+    /// When the round that is under way asks again.
+    pub(crate) fn wake(&self) -> Option<Time> {
+        self.round.as_ref().map(|round| round.ask_at)
+    }
+}

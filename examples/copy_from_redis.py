@@ -1,0 +1,135 @@
+"""Copies the strings, hashes and sets of one Redis database to driftkv, with their expiries.
+
+It only reads the source. Each key is read and replaced in one transaction, so a repetition does no
+harm. It exits with 1 if it has skipped keys, and with 2 if it has failed. It needs redis-py.
+"""
+
+import argparse
+import os
+import sys
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from itertools import islice
+from typing import Literal
+
+from redis import Redis, RedisError, ResponseError
+
+THREADS = 16
+BATCH_SIZE = 1000
+
+Content = bytes | dict[bytes, bytes] | set[bytes]
+
+
+class Skipped(Exception):
+    """driftkv cannot hold this key. The message says why."""
+
+
+@dataclass
+class Copier:
+    source: Redis
+    target: Redis
+    key_bytes_max: int
+    value_bytes_max: int
+    names_max: int
+
+    def copy(self, key: bytes) -> Literal["copied", "skipped", "gone"]:
+        try:
+            content, ttl_ms = self.read(key)
+            if ttl_ms == -2:
+                return "gone"
+            self.check(key, content)
+        except Skipped as why:
+            sys.stdout.write(f"skipped {repr(key)[1:]}: {why}\n")
+            return "skipped"
+        self.write(key, content, ttl_ms)
+        return "copied"
+
+    def read(self, key: bytes) -> tuple[Content, int]:
+        """Returns what the key holds and its PTTL, which is -2 if it has gone since the listing."""
+        kind = self.source.type(key)
+        block = self.source.pipeline()
+        match kind:
+            case b"none":
+                return b"", -2
+            case b"string":
+                block.get(key)
+            case b"hash":
+                block.hgetall(key)
+            case b"set":
+                block.smembers(key)
+            case _:
+                raise Skipped(f"driftkv has no {os.fsdecode(kind)}")
+        block.pttl(key)
+        content, ttl_ms = block.execute()
+        return content, ttl_ms
+
+    def check(self, key: bytes, content: Content) -> None:
+        if not 1 <= len(key) <= self.key_bytes_max:
+            raise Skipped(f"a key must have 1 to {self.key_bytes_max} bytes (--key-bytes-max)")
+        if not isinstance(content, bytes) and len(content) > self.names_max:
+            raise Skipped(f"it has more than {self.names_max} fields or members (--names-max)")
+        if size_of(content) > self.value_bytes_max:
+            raise Skipped(f"it holds more than {self.value_bytes_max} bytes (--value-bytes-max)")
+        if isinstance(content, dict) and self.has_expiring_fields(key, list(content)):
+            raise Skipped("driftkv has no fields that expire by themselves")
+
+    def has_expiring_fields(self, key: bytes, fields: list[bytes]) -> bool:
+        try:
+            return any(ttl_ms >= 0 for ttl_ms in self.source.hpttl(key, *fields))
+        except ResponseError as error:
+            # Older servers have neither this command nor such fields.
+            if "unknown command" in str(error):
+                return False
+            raise
+
+    def write(self, key: bytes, content: Content, ttl_ms: int) -> None:
+        block = self.target.pipeline()
+        block.delete(key)
+        if isinstance(content, bytes):
+            block.set(key, content)
+        elif isinstance(content, dict):
+            block.hset(key, items=[word for pair in content.items() for word in pair])
+        else:
+            block.sadd(key, *content)
+        if ttl_ms >= 0:
+            block.pexpire(key, ttl_ms)
+        block.execute()
+
+
+def size_of(content: Content) -> int:
+    if isinstance(content, dict):
+        return sum(len(field) + len(value) for field, value in content.items())
+    return len(content) if isinstance(content, bytes) else sum(map(len, content))
+
+
+def copy_all(copier: Copier) -> Counter[str]:
+    counts: Counter[str] = Counter()
+    keys = copier.source.scan_iter(count=BATCH_SIZE)
+    with ThreadPoolExecutor(THREADS) as threads:
+        while batch := list(islice(keys, BATCH_SIZE)):
+            counts.update(threads.map(copier.copy, batch))
+    return counts
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("source", help="such as redis://old:6379/0")
+    parser.add_argument("target", help="such as rediss://USER:TOKEN@demo/0?ssl_ca_certs=ca.crt")
+    for flag, default in [("key-bytes", 1024), ("value-bytes", 1 << 20), ("names", 1000)]:
+        about = f"this limit of the cluster (default: {default})"
+        parser.add_argument(f"--{flag}-max", type=int, default=default, metavar="N", help=about)
+    given = parser.parse_args()
+    try:
+        source, target = Redis.from_url(given.source), Redis.from_url(given.target)
+        limits = given.key_bytes_max, given.value_bytes_max, given.names_max
+        counts = copy_all(Copier(source, target, *limits))
+    except (RedisError, ValueError) as error:
+        print(f"The copy is not complete: {error}\nMend this and run it again.", file=sys.stderr)
+        return 2
+    print(f"copied {counts['copied']} keys, skipped {counts['skipped']}")
+    return 1 if counts["skipped"] else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

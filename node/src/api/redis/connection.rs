@@ -1,0 +1,186 @@
+//! Serves one connection: reads what has arrived, runs it in batches, and writes the replies in their order.
+//!
+//! Nothing is read while a batch runs, so overload slows a client down.
+//! Invariant: a connection that is closed by a stop has answered every command that it has begun.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use driftkv_core::redis::Frame;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::sync::watch;
+use tonic::transport::server::Connected;
+
+use super::batch::Batch;
+use super::parser::Parser;
+use super::session::Session;
+use super::{RedisApi, is_set, writer};
+use crate::connections::Connection;
+use crate::fairness::{Client, ReplyReservation};
+
+const READ_BYTES: usize = 16 << 10;
+/// Replies leave in pieces of this size, and do not wait for later ones once they fill one.
+const PIECE_BYTES: usize = 64 << 10;
+/// The requests that wait behind unread replies may be as large as so many of the largest. Their memory is reserved
+/// in steps.
+const BACKLOG_REQUESTS: usize = 10;
+const BACKLOG_STEP_BYTES: usize = 256 << 10;
+const OVERRUN: &str = "this pipeline is beyond the limit of driftkv; the rest of it has not run, so send smaller ones";
+/// How long a closed connection is still read. With unread bytes it would be reset, and could lose its last replies.
+const LINGER: Duration = Duration::from_millis(300);
+
+struct Served {
+    reader: ReadHalf<Connection>,
+    writer: WriteHalf<Connection>,
+    client: Client,
+    session: Session,
+    batch: Batch,
+    input: BytesMut,
+    output: Vec<u8>,
+    /// The memory for the input that has arrived while replies could not leave.
+    backlog: Vec<ReplyReservation>,
+    /// Whether that input was too much, and is being dropped.
+    is_overrun: bool,
+}
+
+pub(super) async fn serve(api: Arc<RedisApi>, stream: Connection, stop: watch::Receiver<bool>) {
+    let (info, (reader, writer)) = (stream.connect_info(), tokio::io::split(stream));
+    let (client, session) = (info.client.clone(), Session::new(api, info));
+    let (batch, input, output, backlog, is_overrun) = Default::default();
+    let mut served = Served { reader, writer, client, session, batch, input, output, backlog, is_overrun };
+    if served.run(stop).await.is_ok() {
+        drop(tokio::time::timeout(LINGER, served.close()).await);
+    }
+}
+
+impl Served {
+    async fn run(&mut self, mut stop: watch::Receiver<bool>) -> io::Result<()> {
+        let (mut parser, mut unread, mut held) = (Parser::default(), None, 0);
+        let mut stopped = std::pin::pin!(is_set(&mut stop));
+        loop {
+            if self.input.is_empty() && self.input.capacity() > PIECE_BYTES {
+                self.input = BytesMut::new();
+            }
+            self.input.reserve(READ_BYTES);
+            let received = tokio::select! {
+                biased;
+                () = &mut stopped => return Ok(()),
+                count = self.reader.read_buf(&mut self.input) => count?,
+            };
+            if received == 0 || !self.answer_all(&mut parser).await? {
+                return Ok(());
+            }
+            self.backlog.clear();
+            // Half-sent requests and open blocks count towards the memory of the port.
+            let before =
+                std::mem::replace(&mut held, self.input.len() + parser.held_bytes() + self.session.held_bytes());
+            self.client.consumed((before + received).saturating_sub(held));
+            unread = (held > 0).then(|| unread.take().unwrap_or_else(|| self.client.leave_unread()));
+        }
+    }
+
+    /// Answers all whole requests, and returns whether the connection stays.
+    async fn answer_all(&mut self, parser: &mut Parser) -> io::Result<bool> {
+        let why = loop {
+            match parser.next(&mut self.input, self.session.limits()) {
+                _ if self.is_overrun => break OVERRUN.to_owned(),
+                Ok(Some(words)) if is_from_browser(&words) => return Err(io::ErrorKind::InvalidData.into()),
+                Ok(Some(words)) => self.take(words).await?,
+                Ok(None) if self.batch.is_empty() && self.output.is_empty() => return Ok(true),
+                // More requests may arrive while the replies leave.
+                Ok(None) => {
+                    self.run_batch().await?;
+                    self.flush().await?;
+                }
+                Err(error) => break error.to_string(),
+            }
+            if self.session.has_quit {
+                return self.flush().await.map(|()| false);
+            }
+        };
+        self.run_batch().await?;
+        let refusal = Frame::error(format_args!("Protocol error: {why}"));
+        self.reply(&refusal).await?;
+        self.flush().await.map(|()| false)
+    }
+
+    async fn take(&mut self, words: Vec<Bytes>) -> io::Result<()> {
+        match self.session.plan(words) {
+            Ok(call) => {
+                if !self.batch.takes(&call, self.session.overlaps_keys()) {
+                    self.run_batch().await?;
+                }
+                self.batch.add(call);
+                Ok(())
+            }
+            Err(words) => {
+                self.run_batch().await?;
+                let reply = self.session.answer(words).await;
+                self.reply(&reply).await
+            }
+        }
+    }
+
+    async fn run_batch(&mut self) -> io::Result<()> {
+        if self.batch.is_empty() {
+            return Ok(());
+        }
+        let (replies, _reserved) = self.batch.run(self.session.store().ok()).await;
+        for reply in replies {
+            self.reply(&reply).await?;
+        }
+        Ok(())
+    }
+
+    async fn reply(&mut self, reply: &Frame) -> io::Result<()> {
+        writer::write(&mut self.output, reply, self.session.protocol);
+        if self.output.len() < PIECE_BYTES { Ok(()) } else { self.flush().await }
+    }
+
+    /// Many clients send a whole pipeline before they read a reply, so reading must go on while writing waits.
+    async fn flush(&mut self) -> io::Result<()> {
+        let Served { reader, writer, client, input, output, backlog, is_overrun, session, .. } = self;
+        let (held, backlog_max) = (client.hold(output.len()), session.limits().bytes * BACKLOG_REQUESTS);
+        let write = async {
+            for piece in output.chunks(PIECE_BYTES) {
+                writer.write_all(piece).await?;
+                held.note_progress();
+            }
+            writer.flush().await
+        };
+        let read = async {
+            loop {
+                if input.len() / BACKLOG_STEP_BYTES > backlog.len() {
+                    let more = client.reserve(BACKLOG_STEP_BYTES);
+                    *is_overrun |= more.map(|more| backlog.push(more)).is_err();
+                }
+                *is_overrun |= input.len() > backlog_max;
+                input.truncate(if *is_overrun { 0 } else { usize::MAX });
+                input.reserve(READ_BYTES);
+                if !matches!(reader.read_buf(input).await, Ok(1..)) {
+                    return std::future::pending().await;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            written = write => written?,
+            () = read => {}
+        }
+        output.clear();
+        output.shrink_to(PIECE_BYTES);
+        Ok(())
+    }
+
+    async fn close(&mut self) -> io::Result<()> {
+        self.writer.shutdown().await?;
+        tokio::io::copy(&mut self.reader, &mut tokio::io::sink()).await.map(drop)
+    }
+}
+
+/// A web page can make a browser send HTTP to this port, with commands in its body.
+fn is_from_browser(words: &[Bytes]) -> bool {
+    words.first().is_some_and(|name| name.eq_ignore_ascii_case(b"POST") || name.eq_ignore_ascii_case(b"Host:"))
+}

@@ -1,0 +1,326 @@
+//! Runs the scripts of Redis clients in Lua 5.1. Each run has a state of its own, and `sandbox.lua` says what is in it.
+//!
+//! A script blocks the engine, so it has budgets of instructions, memory and processor time. The last is for the few
+//! instructions that work on long strings. All scripts together get half of the engine's time.
+//! Invariant: a script that meets one of our limits ends with an `Err`, and core then drops its whole transaction.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use driftkv_core::redis::{Frame, Interrupt, Script};
+use mlua::chunk::ChunkMode;
+use mlua::{Function, HookTriggers, Lua, LuaOptions, LuaString, StdLib, Table, Value, VmState};
+use rustix::time::{ClockId, clock_gettime};
+
+use super::scripts::{hex, sha1};
+
+/// The longest script.
+pub(super) const TEXT_BYTES_MAX: usize = 64 << 10;
+const INSTRUCTIONS_MAX: u32 = 100_000;
+const MEMORY_BYTES_MAX: usize = 16 << 20;
+const PROCESSOR_TIME_MAX: Duration = Duration::from_millis(100);
+/// Scripts together run for no longer than this without a pause. The pause is as long as they have run.
+const BURST: Duration = Duration::from_millis(100);
+/// The budgets are checked after so many instructions.
+const INSTRUCTIONS_UNCHECKED: u32 = 4;
+/// What Lua says when it gets no more memory.
+const NO_MEMORY: &str = "not enough memory";
+
+thread_local! {
+    /// Until when the scripts that have run here would have to pause.
+    static RESTED_AT: Cell<Option<Instant>> = const { Cell::new(None) };
+}
+
+/// Which budget a script has exceeded, if any.
+type Exceeded = Rc<Cell<Option<&'static str>>>;
+
+/// Refuses a script that cannot be compiled.
+pub(super) fn check(text: &[u8]) -> Result<(), Frame> {
+    let compiled = new_state().and_then(|lua| compile(&lua, text).map(drop));
+    compiled.map_err(|error| Frame::error(format_args!("Error compiling script: {}", message(&error))))
+}
+
+/// The [`driftkv_core::redis::Interpreter`] of a node.
+pub fn interpret(script: &Script, key: &Bytes, call: &mut dyn FnMut(Vec<Bytes>) -> Frame) -> Result<Frame, Interrupt> {
+    let (began, exceeded) = (Instant::now(), Exceeded::default());
+    let rested_at = RESTED_AT.get().map_or(began, |at| at.max(began));
+    if rested_at > began + BURST {
+        return Err(Interrupt::Busy);
+    }
+    let reply = new_state().and_then(|lua| run(&lua, script, key, call, &exceeded));
+    RESTED_AT.set(Some(rested_at + 2 * began.elapsed()));
+    let beyond = |budget| format!("the script is beyond the limit of driftkv, which is {budget}");
+    Err(Interrupt::Limit(match (exceeded.get(), reply) {
+        (None, Ok(reply)) => return Ok(reply),
+        (Some(budget), _) => beyond(budget),
+        (None, Err(error)) if message(&error).contains(NO_MEMORY) => beyond("16 MiB of memory"),
+        (None, Err(error)) => message(&error),
+    }))
+}
+
+fn new_state() -> mlua::Result<Lua> {
+    let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::default())?;
+    lua.set_memory_limit(MEMORY_BYTES_MAX)?;
+    Ok(lua)
+}
+
+/// Compiled chunks are refused, because Lua does not verify them.
+fn compile(lua: &Lua, text: &[u8]) -> mlua::Result<Function> {
+    if text.len() > TEXT_BYTES_MAX || text.starts_with(b"#!") {
+        let why = format!("flags after #! and more than {TEXT_BYTES_MAX} bytes are beyond the limit of driftkv");
+        return Err(mlua::Error::runtime(why));
+    }
+    lua.load(text).set_name("@user_script").set_mode(ChunkMode::Text).into_function()
+}
+
+fn run(
+    lua: &Lua,
+    script: &Script,
+    key: &Bytes,
+    call: &mut dyn FnMut(Vec<Bytes>) -> Frame,
+    exceeded: &Exceeded,
+) -> mlua::Result<Frame> {
+    let function = compile(lua, &script.text)?;
+    let keys = strings(lua, std::iter::repeat_n(key, script.key_count as usize))?;
+    let arguments = strings(lua, script.arguments.iter())?;
+    let (is_done, result) = lua.scope(|scope| {
+        let call = scope.create_function_mut(|lua, (words, count): (Table, usize)| {
+            to_lua(lua, words_of(&words, count)?.map_or_else(|error| error, &mut *call))
+        })?;
+        let sha1hex = lua.create_function(|_, text: LuaString| Ok(hex(sha1(&text.as_bytes()))))?;
+        let sandbox: Function = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").call((call, sha1hex))?;
+        limit(lua, Rc::clone(exceeded))?;
+        sandbox.call::<(bool, Value)>((function, keys, arguments))
+    })?;
+    let mut left = MEMORY_BYTES_MAX;
+    match result {
+        Value::String(text) if !is_done && text == NO_MEMORY => Err(mlua::Error::runtime(NO_MEMORY)),
+        Value::String(text) if !is_done && text.to_string_lossy().contains("of driftkv") => {
+            Err(mlua::Error::runtime(text.to_string_lossy()))
+        }
+        Value::Error(error) if message(&error).contains(NO_MEMORY) => Err(*error),
+        Value::Error(error) => Ok(Frame::error(message(&error))),
+        Value::Table(_) | Value::String(_) | Value::Integer(_) if !is_done => {
+            Ok(match from_lua(result, 0, &mut left)? {
+                error @ Frame::Error(_) => error,
+                Frame::Bulk(text) => Frame::Error([b"ERR ", &text[..]].concat().into()),
+                Frame::Integer(number) => Frame::error(number),
+                _ => Frame::error("unknown error"),
+            })
+        }
+        _ if !is_done => Ok(Frame::error("unknown error")),
+        _ => from_lua(result, 0, &mut left),
+    }
+}
+
+/// Ends the script when it has used up its instructions or its time.
+fn limit(lua: &Lua, exceeded: Exceeded) -> mlua::Result<()> {
+    let (instructions, began, used_before) = (Cell::new(0), Instant::now(), processor_time());
+    lua.set_hook(HookTriggers::new().every_nth_instruction(INSTRUCTIONS_UNCHECKED), move |_, _| {
+        instructions.set(instructions.get() + INSTRUCTIONS_UNCHECKED);
+        if instructions.get() > INSTRUCTIONS_MAX {
+            exceeded.set(Some("100,000 instructions"));
+        // The wall clock is cheaper to read, and a thread that had to wait must not count as slow.
+        } else if began.elapsed() > PROCESSOR_TIME_MAX && processor_time() > used_before + PROCESSOR_TIME_MAX {
+            exceeded.set(Some("100 ms of processor time"));
+        }
+        exceeded.get().map_or(Ok(VmState::Continue), |budget| Err(mlua::Error::runtime(budget)))
+    })
+}
+
+fn processor_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
+/// Each element is dropped before the next is made, because Lua can hold only a few thousand values for us.
+fn strings<'a>(lua: &Lua, all: impl Iterator<Item = &'a Bytes>) -> mlua::Result<Table> {
+    let table = lua.create_table()?;
+    all.into_iter().try_for_each(|bytes| table.raw_push(lua.create_string(bytes)?)).map(|()| table)
+}
+
+/// The words of a command that a script calls, or the error that it gets.
+fn words_of(words: &Table, count: usize) -> mlua::Result<Result<Vec<Bytes>, Frame>> {
+    let (mut all, mut left) = (Vec::with_capacity(count), MEMORY_BYTES_MAX);
+    for index in 1..=count {
+        all.push(match words.raw_get(index)? {
+            Value::String(text) => copy(&text, &mut left)?,
+            Value::Integer(number) => number.to_string().into(),
+            Value::Number(number) => spelt(number).into(),
+            _ => return Ok(Err(Frame::error("Command arguments must be strings or integers"))),
+        });
+    }
+    Ok(Ok(all))
+}
+
+/// A number as Valkey passes it to a command: with an exponent only where many zeros would stand.
+fn spelt(number: f64) -> String {
+    if number.fract() == 0.0 && number.abs() < 2f64.powi(62) {
+        return (number as i64).to_string();
+    }
+    let scientific = format!("{number:e}");
+    let parts = scientific.split_once('e').and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?)));
+    let Some((digits, exponent)) = parts else { return scientific.to_lowercase() };
+    let zeros = exponent + 1 - digits.bytes().filter(u8::is_ascii_digit).count() as i32;
+    if (-6..8).contains(&zeros) || exponent.abs() < 4 { number.to_string() } else { format!("{digits}e{exponent:+}") }
+}
+
+/// One string can stand in a table many times, so copies count against a budget of their own.
+fn copy(text: &LuaString, left: &mut usize) -> mlua::Result<Bytes> {
+    spend(left, text.as_bytes().len()).map(|()| Bytes::copy_from_slice(&text.as_bytes()))
+}
+
+fn spend(left: &mut usize, bytes: usize) -> mlua::Result<()> {
+    *left = left.checked_sub(bytes).ok_or_else(|| mlua::Error::runtime(NO_MEMORY))?;
+    Ok(())
+}
+
+/// A script sees replies as RESP2 has them.
+fn to_lua(lua: &Lua, reply: Frame) -> mlua::Result<Value> {
+    let field = |name, text: Bytes| lua.create_table_from([(name, lua.create_string(text)?)]).map(Value::Table);
+    match reply {
+        Frame::Nil | Frame::NilArray => Ok(Value::Boolean(false)),
+        Frame::Status(text) => field("ok", text),
+        Frame::Error(text) => field("err", text),
+        Frame::Integer(number) => Ok(Value::Number(number as f64)),
+        Frame::Bulk(bytes) | Frame::Verbatim(bytes) => lua.create_string(bytes).map(Value::String),
+        Frame::Array(items) | Frame::Set(items) | Frame::Map(items) => {
+            let table = lua.create_table()?;
+            items.into_iter().try_for_each(|item| table.raw_push(to_lua(lua, item)?)).map(|()| Value::Table(table))
+        }
+    }
+}
+
+/// A number loses its fraction, and a list ends before its first nil.
+fn from_lua(value: Value, depth: usize, left: &mut usize) -> mlua::Result<Frame> {
+    spend(left, 4 * size_of::<Frame>())?;
+    let table = match value {
+        Value::Boolean(true) => return Ok(Frame::Integer(1)),
+        Value::Integer(number) => return Ok(Frame::Integer(number)),
+        Value::Number(number) if number.abs() < 2f64.powi(63) => return Ok(Frame::Integer(number as i64)),
+        // Valkey leaves this to the processor, and those of x86 say so.
+        Value::Number(_) => return Ok(Frame::Integer(i64::MIN)),
+        Value::String(text) => return copy(&text, left).map(Frame::Bulk),
+        Value::Table(table) if depth < Frame::DEPTH_MAX => table,
+        Value::Table(_) => return Err(mlua::Error::runtime("its reply is nested beyond the limit of driftkv")),
+        _ => return Ok(Frame::Nil),
+    };
+    for (name, kind) in [("err", Frame::Error as fn(Bytes) -> Frame), ("ok", Frame::Status)] {
+        if let Value::String(text) = table.raw_get(name)? {
+            return copy(&text, left).map(kind);
+        }
+    }
+    for name in ["double", "big_number", "verbatim_string", "map", "set"] {
+        if !table.raw_get::<Value>(name)?.is_nil() {
+            return Err(mlua::Error::runtime(format!("a reply with the field {name} is beyond the limit of driftkv")));
+        }
+    }
+    let items = table.sequence_values().map(|item| from_lua(item?, depth + 1, left));
+    items.collect::<mlua::Result<_>>().map(Frame::Array)
+}
+
+/// The cause of an error, without the traceback.
+fn message(error: &mlua::Error) -> String {
+    match error {
+        mlua::Error::CallbackError { cause, .. } => message(cause),
+        mlua::Error::MemoryError(_) => NO_MEMORY.to_owned(),
+        mlua::Error::SyntaxError { message, .. } | mlua::Error::RuntimeError(message) => {
+            message.lines().next().unwrap_or_default().to_owned()
+        }
+        other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each command is answered with its last word.
+    fn eval(text: &str) -> Result<Frame, Interrupt> {
+        RESTED_AT.set(None);
+        eval_without_rest(text)
+    }
+
+    fn eval_without_rest(text: &str) -> Result<Frame, Interrupt> {
+        let script = Script { text: text.to_owned().into(), key_count: 1, arguments: vec!["a".into(); 9_000] };
+        interpret(&script, &"k".into(), &mut |mut words| words.pop().map_or(Frame::error("empty"), Frame::Bulk))
+    }
+
+    fn limit_of(text: &str) -> String {
+        if let Err(Interrupt::Limit(why)) = eval(text) { why } else { String::new() }
+    }
+
+    #[test]
+    fn values_cross_as_in_redis() {
+        let (bulk, number) = (|text: &'static str| Frame::Bulk(text.into()), Frame::Integer);
+        let reply = eval(
+            "return {KEYS[1], #ARGV, 2.9, true, false, redis.call('x', 1e8), redis.call('x', 1.5), {ok='a'}, nil, 1}",
+        );
+        let wanted = [
+            bulk("k"),
+            number(9_000),
+            number(2),
+            number(1),
+            Frame::Nil,
+            bulk("100000000"),
+            bulk("1.5"),
+            Frame::Status("a".into()),
+        ];
+        assert_eq!(reply, Ok(Frame::Array(wanted.into())));
+        assert_eq!(eval("return redis.call('x', unpack(ARGV, 1, 7900))"), Ok(bulk("a")));
+        assert_eq!(eval("redis.call() return 1"), Ok(Frame::error("empty")));
+        assert_eq!([-0.0, 1e21, 1e-7, 0.1, 1e17].map(spelt), ["0", "1e+21", "1e-7", "0.1", "100000000000000000"]);
+        assert_eq!(eval("redis.pcall() return 1"), Ok(number(1)));
+        assert_eq!(
+            eval("local t = {1, 2} table.insert(t, 1, 0) table.remove(t) return t"),
+            Ok(Frame::Array(vec![number(0), number(1)]))
+        );
+    }
+
+    #[test]
+    fn a_script_beyond_a_budget_is_ended() {
+        for (text, budget) in [
+            ("while true do end", "instructions"),
+            ("local function f() return f() end f()", "instructions"),
+            ("local s = 'x' while true do s = s .. s end", "memory"),
+            ("return ('x'):rep(1e9)", "memory"),
+            ("local s = ('x'):rep(2e6) while true do local _ = s < s end", "processor time"),
+            ("local s, t = ('x'):rep(1e6), {} for i = 1, 99 do t[i] = s end return t", "memory"),
+            ("local s, t = ('x'):rep(1e6), {} for i = 1, 99 do t[i] = s end redis.pcall(unpack(t))", "memory"),
+            ("local t = {} for i = 1, 30 do t = {t, t} end return t", "memory"),
+            ("local t = {} t[1] = t return t", "nested"),
+        ] {
+            let why = limit_of(text);
+            assert!(why.contains(budget) && why.contains("limit of driftkv"), "{text}: {why}");
+        }
+    }
+
+    #[test]
+    fn scripts_must_pause_after_one_has_used_up_its_time() {
+        assert!(limit_of("local s = ('x'):rep(2e6) while true do local _ = s < s end").contains("processor time"));
+        RESTED_AT.set(RESTED_AT.get().map(|at| at + Duration::from_secs(60)));
+        assert_eq!(eval_without_rest("return 1"), Err(Interrupt::Busy));
+    }
+
+    #[test]
+    fn a_script_reaches_nothing_that_escapes_its_budgets() {
+        let sparse = "local t = {1, 2, 3, 4, 5} for i = 0, 28 do t[5 * 2^i] = 1 end";
+        let globals =
+            "pcall xpcall load loadstring dofile require coroutine os io debug getfenv setmetatable newproxy _G";
+        let others = [
+            "return ('a'):find('a')".to_owned(),
+            "return string.gsub('a', 'a', 'b')".to_owned(),
+            "x = 1".to_owned(),
+            "return unpack({}, -2^31, 2^31 - 1)".to_owned(),
+            "table.insert({}, -2^31 + 1, 1)".to_owned(),
+            "table.insert({}, '-2147483647', 1)".to_owned(),
+            format!("{sparse} table.insert(t, 1, 1) return unpack(t, 1, 1e9)"),
+        ];
+        for text in globals.split(' ').map(|name| format!("return {name}")).chain(others) {
+            assert!(limit_of(&text).contains("driftkv"), "{text}: {:?}", eval(&text));
+        }
+        assert_eq!(eval("return (''):rep(2^31 - 1)"), Ok(Frame::Bulk("".into())));
+        assert!(check(b"\x1bLuaQ").is_err() && check(b"return (").is_err() && check(b"return 1").is_ok());
+    }
+}

@@ -1,0 +1,78 @@
+-- Makes the world of one script, and returns the function that runs it.
+-- A script gets nothing that catches errors, loads code, or loops in C for as long as an argument says.
+local call, sha1hex = ...
+local error, select, type, find, rep, insert, remove, unpack =
+  error, select, type, string.find, string.rep, table.insert, table.remove, unpack
+
+-- Returns a count or an index if it is small. A table with gaps can have a length of billions.
+local function small(number)
+  local value = tonumber(number)
+  if value and not (value > -1e5 and value < 1e5) then
+    error("a count or an index of 100,000 or more is beyond the limit of driftkv", 3)
+  end
+  return number
+end
+
+local function missing(_, name)
+  error("the global '" .. tostring(name) .. "' does not exist in the scripts of driftkv", 2)
+end
+
+local function refuse()
+  error("this function is beyond the limit of driftkv", 2)
+end
+
+-- Strings find their methods in this very table.
+for _, name in ipairs({ "dump", "find", "gfind", "gmatch", "gsub", "match" }) do
+  string[name] = refuse
+end
+function string.rep(text, count)
+  return text == "" and "" or rep(text, count)
+end
+
+local redis = {
+  LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+  REDIS_VERSION = "7.2.0", REDIS_VERSION_NUM = 0x070200,
+  log = function() end,
+  set_repl = refuse,
+  setresp = function(version) return version == 2 or refuse() end,
+  replicate_commands = function() return true end,
+  sha1hex = function(text) return sha1hex(text) end,
+  status_reply = function(text) return { ok = text .. "" } end,
+  error_reply = function(text)
+    local line = text:sub(text:sub(1, 1) == "-" and 2 or 1)
+    return { err = find(line, " ", 1, true) and line or "ERR " .. line }
+  end,
+  pcall = function(...) return call({ ... }, select("#", ...)) end,
+  call = function(...)
+    local reply = call({ ... }, select("#", ...))
+    if type(reply) == "table" and reply.err then error(reply) end
+    return reply
+  end,
+}
+
+math.randomseed = refuse
+local world = {
+  redis = redis, server = redis, string = string, math = math,
+  assert = assert, error = error, ipairs = ipairs, next = next, pairs = pairs, rawequal = rawequal, rawget = rawget,
+  select = select, tonumber = tonumber, tostring = tostring, type = type,
+  unpack = function(list, first, last) return unpack(list, small(first or 1), small(last or #list)) end,
+  table = {
+    concat = table.concat,
+    getn = table.getn,
+    maxn = refuse,
+    sort = refuse,
+    insert = function(list, ...)
+      small(#list)
+      if select("#", ...) > 1 then small((...)) end
+      return insert(list, ...)
+    end,
+    remove = function(list, place) return remove(list, small(place or #list), small(#list)) end,
+  },
+}
+
+return function(script, keys, arguments)
+  world.KEYS, world.ARGV = keys, arguments
+  setfenv(script, setmetatable(world, { __index = missing, __newindex = missing }))
+  local is_done, result = pcall(script)
+  return is_done, result
+end

@@ -1,0 +1,243 @@
+//! Hands the requests of a Redis connection to the engine, with the rights of its user.
+//!
+//! Redis clients retry little, and some take any error for a missing key. So reads are repeated until their deadline,
+//! and so are writes that certainly had no effect.
+//! Invariant: a write whose outcome is unknown is not repeated, and its error says so.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use driftkv_core::config::Mode;
+use driftkv_core::effect::{Failure, Get, List, Listed, Put, ReadMode, Reply, Request};
+use driftkv_core::id::{Key, RequestId};
+use driftkv_core::redis::{Allowance, Database, Frame, Outcome, SCRIPTS_MAX, STEPS_MAX, Snapshot, Step, Transaction};
+use driftkv_proto::v1;
+use driftkv_wire::traceparent::Caller;
+use tokio::time::Instant;
+
+use super::RedisApi;
+use crate::fairness::{Client, ReplyReservation};
+use crate::security::AuthContext;
+
+/// What the audit log calls all commands.
+pub(super) const CALL: &str = "Redis";
+/// The replies of one command, block or batch may be as large as so many full keys.
+const REPLY_KEYS_MAX: usize = 130;
+/// The first and the longest pause between two attempts.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
+
+/// One database as one connection may use it, for one command or batch.
+pub(super) struct Store<'a> {
+    pub(super) api: &'a RedisApi,
+    pub(super) database: &'a Database,
+    pub(super) pass: &'a AuthContext,
+    pub(super) client: &'a Client,
+    /// Whether a request has used up its time. The others then get one attempt each, or a command with many keys
+    /// would wait for all of them in turn.
+    pub(super) has_timed_out: AtomicBool,
+    /// The size of the replies so far.
+    pub(super) reply_bytes: AtomicUsize,
+}
+
+/// Why a transaction has no replies.
+#[derive(Clone, Debug)]
+pub(super) enum Fault {
+    /// Its watched key has changed.
+    Aborted,
+    /// It has failed. `kind` is the first word of the error.
+    Failed { kind: &'static str, why: String, may_be_applied: bool },
+}
+
+impl Store<'_> {
+    /// Returns the replies, with the memory that is reserved for them.
+    pub(super) async fn run(
+        &self,
+        key: &Bytes,
+        transaction: &Transaction,
+    ) -> Result<(Vec<Frame>, ReplyReservation), Fault> {
+        if !transaction.is_within_limits() {
+            return Err(Fault::too_many_steps());
+        }
+        if transaction.is_write() {
+            let replies = self.write(key, transaction).await?;
+            let bytes = replies.iter().map(Frame::size).sum();
+            self.count_replies(bytes).map_err(Fault::with_unknown_outcome)?;
+            return Ok((replies, self.client.hold(bytes)));
+        }
+        let outcome =
+            transaction.read(key, self.read(key).await?, self.api.kv.cluster.limits).map_err(Failure::from)?;
+        let bytes = outcome.size();
+        let Outcome::Ran(replies) = outcome else { return Err(Fault::Aborted) };
+        self.count_replies(bytes)?;
+        let reserve = |_| std::future::ready(self.client.reserve(bytes).map_err(|why| Failure::OverShare(why).into()));
+        Ok((replies, self.repeat(reserve).await?))
+    }
+
+    fn count_replies(&self, bytes: usize) -> Result<(), Fault> {
+        let most = REPLY_KEYS_MAX * (self.api.kv.cluster.limits.value_bytes_max as usize).max(1 << 20);
+        if self.reply_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes <= most {
+            return Ok(());
+        }
+        Err(Failure::InvalidArgument(format!("the reply is beyond the limit of driftkv, which is {most} bytes")).into())
+    }
+
+    pub(super) async fn read(&self, key: &Bytes) -> Result<Snapshot, Fault> {
+        let key = self.key(key);
+        let is_led = self.api.kv.cluster.mode != Mode::Leaderless;
+        let mode = if is_led { ReadMode::Linearizable } else { ReadMode::Eventual };
+        let get = |timeout_ms| Request::Get(Get { key: key.clone(), mode, max_age_ms: 0, r: 0, timeout_ms });
+        match self.repeat(|timeout_ms| self.ask(get(timeout_ms))).await? {
+            Outcome::Read(snapshot) => Ok(snapshot),
+            _ => Err(Fault::wrong_reply()),
+        }
+    }
+
+    pub(super) async fn write(&self, key: &Bytes, transaction: &Transaction) -> Result<Vec<Frame>, Fault> {
+        let put = Put::of_transaction(self.key(key), transaction, RequestId(0));
+        // A plain `SET` at another owner could be lost to a `SET NX`, or leave a counter without its time to live.
+        let has_rivals = self.database.allow.iter().any(|allowance| *allowance != Allowance::ManyKeys);
+        let put = if has_rivals { put.at_first_owner() } else { put };
+        let attempt = |timeout_ms| Request::Put(Put { request: RequestId(rand::random()), timeout_ms, ..put.clone() });
+        match self.repeat(|timeout_ms| self.ask(attempt(timeout_ms))).await? {
+            Outcome::Ran(replies) => Ok(replies),
+            Outcome::Aborted => Err(Fault::Aborted),
+            // A write that the next leader has found did not fail, and a plain `SET` has no other reply.
+            Outcome::AppliedBefore if matches!(&transaction.steps[..], [step @ Step::Command(..)] if !step.is_ordered()) => {
+                Ok(vec![Frame::OK])
+            }
+            Outcome::AppliedBefore => {
+                let why = "the write was applied, but its reply was lost with the last leader".to_owned();
+                Err(Fault::Failed { kind: "ERR", why, may_be_applied: true })
+            }
+            Outcome::Read(_) => Err(Fault::wrong_reply()),
+        }
+    }
+
+    /// Fails unless the user may write this database.
+    pub(super) fn check_write(&self) -> Result<(), Fault> {
+        let put = Put::of_transaction(self.key(&Bytes::new()), &Transaction::default(), RequestId(0));
+        Ok(self.pass.clone().permit(CALL, Request::Put(put)).map(drop)?)
+    }
+
+    /// Takes one step of a listing.
+    pub(super) async fn list(&self, list: &List) -> Result<Listed, Fault> {
+        let bucket = self.database.bucket.clone();
+        self.pass.clone().permit_listing(v1::ListRequest { bucket, ..v1::ListRequest::default() })?;
+        self.repeat(|_| async { Ok(self.api.kv.list_step(&self.pass.user(), list.clone()).await?) }).await
+    }
+
+    fn key(&self, key: &Bytes) -> Key {
+        Key::redis(self.database.bucket.as_bytes(), key.clone())
+    }
+
+    async fn ask(&self, request: Request) -> Result<Outcome, Attempt> {
+        let request = self.pass.clone().permit(CALL, request).map_err(|refusal| Attempt::Final(refusal.into()))?;
+        match self.api.kv.handle.client(request, Caller::Silent).await? {
+            Reply::Redis { outcome, .. } => Ok(outcome),
+            _ => Err(Attempt::Final(Fault::wrong_reply())),
+        }
+    }
+
+    /// Makes attempts, each with the milliseconds that are left, until one ends the matter or the time is up.
+    async fn repeat<T, F>(&self, attempt: impl Fn(u32) -> F) -> Result<T, Fault>
+    where
+        F: Future<Output = Result<T, Attempt>>,
+    {
+        let (deadline, mut left, mut pause) = (Instant::now() + self.api.timeout, self.api.timeout, PAUSE.0);
+        loop {
+            let failure = match attempt(u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1)).await {
+                Ok(done) => return Ok(done),
+                Err(Attempt::Final(fault)) => return Err(fault),
+                Err(Attempt::Passing(failure)) => failure,
+            };
+            // An attempt with hardly any time would only turn a certain failure into an unknown outcome.
+            left = deadline.saturating_duration_since(Instant::now() + pause);
+            if self.has_timed_out.fetch_or(left < self.api.timeout / 10, Ordering::Relaxed)
+                || left < self.api.timeout / 10
+            {
+                self.api.kv.handle.metrics().gave_up(&failure);
+                return Err(failure.into());
+            }
+            tokio::time::sleep(pause).await;
+            pause = PAUSE.1.min(pause * 2);
+        }
+    }
+}
+
+/// How an attempt has failed.
+enum Attempt {
+    /// It had no effect, and the next one may succeed.
+    Passing(Failure),
+    Final(Fault),
+}
+
+impl From<Failure> for Attempt {
+    fn from(failure: Failure) -> Attempt {
+        use Failure::{
+            Damaged, DeadlineExceeded, NotReady, NotResponsible, OverShare, Overloaded, QuorumNotReached, ShuttingDown,
+        };
+        let is_passing = matches!(
+            failure,
+            QuorumNotReached { .. }
+                | DeadlineExceeded { .. }
+                | Damaged { .. }
+                | Overloaded { .. }
+                | OverShare(_)
+                | NotReady(_)
+                | NotResponsible
+                | ShuttingDown { .. }
+        );
+        if is_passing && !failure.maybe_applied() { Attempt::Passing(failure) } else { Attempt::Final(failure.into()) }
+    }
+}
+
+impl Fault {
+    pub(super) fn too_many_steps() -> Fault {
+        let why = format!(
+            "a key takes at most {STEPS_MAX} commands and {SCRIPTS_MAX} scripts at once, which is a limit of driftkv"
+        );
+        Fault::Failed { kind: "ERR", why, may_be_applied: false }
+    }
+
+    fn wrong_reply() -> Fault {
+        let why = "the reply does not fit the request; this is a bug in driftkv".to_owned();
+        Fault::Failed { kind: "ERR", why, may_be_applied: true }
+    }
+
+    pub(super) fn may_be_applied(&self) -> bool {
+        matches!(self, Fault::Failed { may_be_applied: true, .. })
+    }
+
+    /// The same for a command of which another part may be applied.
+    pub(super) fn with_unknown_outcome(self) -> Fault {
+        match self {
+            Fault::Failed { kind, why, .. } => Fault::Failed { kind, why, may_be_applied: true },
+            Fault::Aborted => Fault::Aborted,
+        }
+    }
+}
+
+impl From<Failure> for Fault {
+    fn from(failure: Failure) -> Fault {
+        let is_full =
+            matches!(failure.cause(), Failure::DiskFull { .. } | Failure::IndexFull { .. } | Failure::QuotaExceeded(_));
+        let kind = if is_full { "OOM" } else { "ERR" };
+        Fault::Failed { kind, why: failure.to_string(), may_be_applied: failure.maybe_applied() }
+    }
+}
+
+impl From<v1::Error> for Fault {
+    fn from(refusal: v1::Error) -> Fault {
+        let kind = if refusal.code() == v1::ErrorCode::PermissionDenied { "NOPERM" } else { "NOAUTH" };
+        Fault::Failed { kind, why: refusal.message, may_be_applied: false }
+    }
+}
+
+impl From<Fault> for Frame {
+    fn from(fault: Fault) -> Frame {
+        let Fault::Failed { kind, why, may_be_applied } = fault else { return Frame::NilArray };
+        let outcome = if may_be_applied { "outcome unknown" } else { "not applied" };
+        Frame::Error(format!("{kind} {outcome}: {why}").into())
+    }
+}

@@ -1,0 +1,88 @@
+//! The URL with which a user's Redis client connects.
+//! Invariant: it has the same token as the user's file `token`, so it follows every rotation.
+
+use std::collections::BTreeMap;
+
+use driftkv_proto::security::Right;
+use driftkv_proto::security::folder::Files;
+
+use super::{ClusterCredentials, Holder};
+use crate::spec::DatabaseSpec;
+
+/// The name of the file with the URL.
+pub const REDIS_URL: &str = "redis-url";
+
+/// Where users reach the Redis API.
+#[derive(Clone, Copy, Debug)]
+pub struct RedisEndpoint<'a> {
+    /// Its port at the host of the cluster.
+    pub port: u16,
+    /// The databases, in the order of the manifest. It is empty if the cluster has no Redis API.
+    pub databases: &'a [DatabaseSpec],
+}
+
+impl ClusterCredentials {
+    /// Like [`ClusterCredentials::user_files`], with a URL for each user that has a right to some database.
+    pub fn user_files_with_redis(&self, host: &str, port: u16, redis: RedisEndpoint<'_>) -> BTreeMap<String, Files> {
+        let mut all = self.user_files(host, port);
+        for user in &self.users {
+            if let Some((files, url)) = all.get_mut(&user.name).zip(url(user, host, redis)) {
+                files.0.insert(REDIS_URL.to_owned(), url);
+            }
+        }
+        all
+    }
+}
+
+/// The order of the manifest chooses the database, so a new one with a lower number moves no application.
+fn url(user: &Holder, host: &str, redis: RedisEndpoint<'_>) -> Option<String> {
+    let rights = user.for_nodes();
+    let first = |right| redis.databases.iter().find(|database| rights.may(right, database.bucket.as_bytes()));
+    let database = first(Right::Write).or_else(|| first(Right::Read))?;
+    let token = user.tokens.get(&user.given?)?;
+    let host = if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host.to_owned() };
+    // Names have only a-z, 0-9 and -, and tokens only hexadecimal digits, so neither needs an escape.
+    Some(format!("rediss://{}:{token}@{host}:{}/{}", user.name, redis.port, database.number))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+
+    use driftkv_proto::security::folder::TOKEN;
+    use serde_json::{Value, from_value, json};
+
+    use super::{ClusterCredentials, DatabaseSpec, REDIS_URL, RedisEndpoint};
+
+    fn next(last: Option<&ClusterCredentials>, users: Value) -> ClusterCredentials {
+        ClusterCredentials::next(last, &from_value(json!({"users": users})).unwrap(), &[], 1_800_000_000, &[]).unwrap()
+    }
+
+    /// The URL of `user`, with `TOKEN` in place of the token in its files.
+    fn url(credentials: &ClusterCredentials, user: &str, host: &str) -> Option<String> {
+        let database = |(number, bucket): (u32, &str)| DatabaseSpec { number, bucket: bucket.into(), allow: vec![] };
+        let databases = [(5, "limits"), (0, "sessions")].map(database);
+        let all = credentials.user_files_with_redis(host, 7400, RedisEndpoint { port: 6379, databases: &databases });
+        Some(all[user].get(REDIS_URL)?.replace(all[user].get(TOKEN).unwrap(), "TOKEN"))
+    }
+
+    #[test]
+    fn the_url_names_the_first_database_that_its_user_may_write_or_else_read() {
+        for (read, write, number) in
+            [("x", "*", Some(5)), ("limits", "sess*", Some(0)), ("sessions", "x", Some(0)), ("x", "y", None)]
+        {
+            let credentials = next(None, json!([{"name": "a", "read": [read], "write": [write]}]));
+            let expected = number.map(|number| format!("rediss://a:TOKEN@demo:6379/{number}"));
+            assert_eq!(url(&credentials, "a", "demo"), expected, "{read}, {write}");
+        }
+    }
+
+    #[test]
+    fn the_url_follows_a_new_token_and_can_have_an_ipv6_address() {
+        let users = |tokens: &[u32]| json!([{"name": "a", "write": ["*"], "tokens": tokens}]);
+        let first = next(None, users(&[1]));
+        let second = next(Some(&first), users(&[1, 2]));
+        assert_ne!(first.user_files("", 0), second.user_files("", 0));
+        assert_eq!(url(&second, "a", "fd00::1").unwrap(), "rediss://a:TOKEN@[fd00::1]:6379/5");
+    }
+}

@@ -1,0 +1,87 @@
+//! `spec.redis`: the databases of the Redis API.
+//! Invariant: no field has a default in the CRD, so a cluster without it keeps its pods and ports.
+//! The rule that compares a bucket with the cluster's limits stands at `KVClusterSpec`.
+
+use std::collections::BTreeSet;
+
+use driftkv_config::redis::{self, Database};
+#[cfg(feature = "crd")]
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+
+/// The Redis API on port 6379.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[cfg_attr(feature = "crd", derive(KubeSchema))]
+pub struct RedisSpec {
+    /// The databases that clients can select, 1 to 64. Connections begin in database 0.
+    /// The `redis-url` of a user names the first one that it may write, or else the first that it may read.
+    #[cfg_attr(
+        feature = "crd",
+        // The cost of the rule grows with the square of the length, and the API server limits that cost.
+        schemars(length(min = 1, max = 64)),
+        x_kube(merge_strategy = ListMerge::Map(vec!["number".into()])),
+        x_kube(validation = Rule::new("self.all(database, self.exists_one(other, other.bucket == database.bucket))")
+            .message("redis.databases has a bucket twice, but each database needs one of its own"))
+    )]
+    pub databases: Vec<DatabaseSpec>,
+}
+
+/// One database of the Redis API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[cfg_attr(feature = "crd", derive(KubeSchema))]
+pub struct DatabaseSpec {
+    /// What `SELECT` and URLs call it, from 0 to 255.
+    #[cfg_attr(feature = "crd", schemars(range(min = 0, max = 255)))]
+    pub number: u32,
+    /// The bucket that holds its keys, and gives it quorums, rights and a quota.
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(min = 1, max = 128)),
+        x_kube(validation = Rule::new("self.matches('^[^*,;=[:space:][:cntrl:]]+$')")
+            .message("the bucket of a database must be a whole name, without spaces or any of * , ; ="))
+    )]
+    pub bucket: String,
+    /// Which commands it serves although they cannot always be exact. Write `[]` for none of them.
+    /// `Counters`: increments, whose replies can repeat during faults.
+    /// `Conditions`: writes such as `SET NX`, which two callers can win during faults.
+    /// `Scripts`: Lua scripts, which have both risks.
+    /// `ManyKeys`: writes of several keys, which are not atomic as a whole.
+    pub allow: Vec<Allowance>,
+}
+
+/// A kind of command that cannot always be exact.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[allow(missing_docs)]
+pub enum Allowance {
+    Counters,
+    Conditions,
+    Scripts,
+    ManyKeys,
+}
+
+impl DatabaseSpec {
+    /// The names of what it allows. Their order in the spec makes no difference.
+    pub fn allowed(&self) -> Vec<&'static str> {
+        self.for_rules().allow.into_iter().map(redis::Allowance::name).collect()
+    }
+
+    /// The database for the rules that nodes have too.
+    pub(crate) fn for_rules(&self) -> Database {
+        let allow: BTreeSet<redis::Allowance> = self.allow.iter().copied().map(Into::into).collect();
+        Database { number: self.number, bucket: self.bucket.clone(), allow }
+    }
+}
+
+impl From<Allowance> for redis::Allowance {
+    fn from(allowance: Allowance) -> Self {
+        match allowance {
+            Allowance::Counters => redis::Allowance::Counters,
+            Allowance::Conditions => redis::Allowance::Conditions,
+            Allowance::Scripts => redis::Allowance::Scripts,
+            Allowance::ManyKeys => redis::Allowance::ManyKeys,
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The Redis API of a secured node: TLS, tokens as passwords, and rights that change while a connection is open.
+
+use std::sync::Arc;
+
+use driftkv_harness::cluster::Cluster;
+use driftkv_harness::cluster::keyring::Keyring;
+use driftkv_harness::resp::Connection;
+use driftkv_operator::spec::SecurityMode::Required;
+use driftkv_proto::security::tls;
+use rustls::ClientConfig;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use super::{one_node, spec, user};
+
+#[tokio::test]
+async fn each_command_needs_tls_a_valid_token_and_the_right_to_its_bucket() {
+    let mut keyring = Keyring::new(spec(Required));
+    let shape = one_node().with_redis(&["0,bucket=carts,allow=ManyKeys", "1,bucket=orders,allow=ManyKeys"]);
+    let cluster = Cluster::start(keyring.secure(shape)).await;
+    let (address, token) = (cluster.redis_address(0), keyring.token("shop"));
+    let in_clear = Connection::open(&address).await.call(&["AUTH", &token]).await.to_string();
+    assert!(in_clear.starts_with("WRONGPASS this cluster needs TLS"), "{in_clear}");
+
+    let ca = std::fs::read_to_string(keyring.folder("n0").join("ca.crt")).unwrap();
+    let config = ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions().unwrap();
+    let tls =
+        TlsConnector::from(Arc::new(config.with_root_certificates(tls::roots(&ca).unwrap()).with_no_client_auth()));
+    let open = async || {
+        let stream = TcpStream::connect(&address).await.unwrap();
+        Connection::over(tls.connect("localhost".try_into().unwrap(), stream).await.unwrap())
+    };
+    let large = open().await.call(&["AUTH", &"x".repeat(20_000)]).await.to_string();
+    assert!(large.contains("beyond the limit"), "{large}");
+    let mut connection = open().await;
+    let mut expect = async |lines: &[(&str, &str)]| {
+        for (line, wanted) in lines {
+            let line = line.replace("TOKEN", &token);
+            let reply = connection.call(&Vec::from_iter(line.split(' '))).await.to_string();
+            assert_eq!(reply.split(' ').next(), Some(*wanted), "{line}: {reply}");
+        }
+    };
+    let strangers = ["GET k", "PING", "INFO", "HELLO 2", "MULTI", "SCAN 0", "SELECT 1", "EVAL return(1) 0"];
+    expect(&strangers.map(|line| (line, "NOAUTH"))).await;
+    expect(&[("AUTH wrong", "WRONGPASS"), ("AUTH other TOKEN", "WRONGPASS"), ("GET k", "NOAUTH")]).await;
+    expect(&[("AUTH shop TOKEN", "OK"), ("AUTH default TOKEN", "OK"), ("AUTH wrong", "WRONGPASS")]).await;
+    expect(&[("SET k v", "OK"), ("FLUSHALL", "NOPERM"), ("SELECT 1", "OK")]).await;
+    expect(&["GET k", "SET k v", "SCAN 0", "DBSIZE", "RENAME k l"].map(|line| (line, "NOPERM"))).await;
+
+    keyring.spec.users[0] = user("shop", &["carts"], &[]);
+    keyring.settle(&cluster).await;
+    expect(&[("SELECT 0", "OK"), ("GET k", "v"), ("DEL k", "NOPERM"), ("GETEX k PX 1", "NOPERM")]).await;
+    keyring.spec.users[0].tokens = vec![2];
+    keyring.settle(&cluster).await;
+    expect(&[("GET k", "NOAUTH"), ("PING", "NOAUTH")]).await;
+    assert!(!cluster.nodes[0].log().contains(&token));
+}
