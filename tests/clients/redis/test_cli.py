@@ -1,0 +1,43 @@
+"""valkey-cli on an open cluster, and with the URL of a user on a secured one."""
+
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+from harness import USER
+from proxy import Store, spreading
+from redis import Redis
+from redis.exceptions import AuthenticationError, NoPermissionError
+from stores import cli, nodes
+
+
+@pytest.mark.parametrize("software", ["valkey-cli"])
+def test_valkey_cli_writes_reads_and_lists(store: Store) -> None:
+    at = ["-u", store.url]
+    assert cli(*at, "SET", "greeting", "hello", "EX", "3600") == "OK\n"
+    assert cli(*at, "GET", "greeting") == "hello\n"
+    assert cli(*at, given="MULTI\nHSET ada city London\nEXEC\n") == "OK\nQUEUED\n1\n"
+    assert cli(*at, "-3", "--no-raw", "HGETALL", "ada") == '1# "city" => "London"\n'
+    keys = [f"bulk:{number}" for number in range(300)]
+    report = cli(*at, "--pipe", given="".join(f"SET {key} 1\r\n" for key in keys))
+    assert "errors: 0, replies: 300" in report
+    assert sorted(cli(*at, "--scan", "--pattern", "bulk:*").split()) == sorted(keys)
+    assert cli(*at, "DBSIZE") == "302\n"
+    assert cli(*at, "LPUSH", "jobs", "1").startswith("ERR ")
+
+
+def test_the_url_of_a_user_works_with_tls_and_gives_only_its_rights(tmp_path: Path) -> None:
+    security = {"mode": "Required", "users": [{"name": "shop", "write": ["db0"]}]}
+    with nodes(tmp_path, {0: [], 1: []}, security=security) as ports, spreading(ports) as proxy:
+        own, ca = (tmp_path / USER / "redis-url").read_text(), str(tmp_path / USER / "ca.crt")
+        assert cli("-u", own, "--cacert", ca, "SET", "cart", "bread") == "OK\n"
+        parts = urlsplit(own)
+        assert (parts.scheme, parts.username) == ("rediss", "shop")
+        spread = f"rediss://shop:{parts.password}@{parts.hostname}:{proxy.port}"
+        for _ in ports:
+            assert Redis.from_url(f"{spread}?ssl_ca_certs={ca}").get("cart") == b"bread"
+        with pytest.raises(NoPermissionError):
+            Redis.from_url(f"{spread}/1", ssl_ca_certs=ca).get("cart")
+        for wrong in spread.replace("@", "x@"), f"rediss://{parts.hostname}:{proxy.port}":
+            with pytest.raises(AuthenticationError):
+                Redis.from_url(wrong, ssl_ca_certs=ca).get("cart")
