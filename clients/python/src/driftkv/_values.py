@@ -226,7 +226,7 @@ class Listing:
             prefix=encode("a prefix", prefix),
             r=scope.settings.r,
             with_values=with_values,
-            # Without this, a node refuses to list the values of a bucket that has maps or Redis keys.
+            # Without these, a node refuses to list the values of a bucket with maps or Redis keys.
             with_maps=with_values or kinds != "values",
             with_redis=with_values,
         )
@@ -239,7 +239,8 @@ class Listing:
         reply: kv.ListReply = yield from send(scope, "List", request, nodes, deadline)
         request.page_token, self.has_more = reply.next_page_token, bool(reply.next_page_token)
         # A node that does not know the field `prefix` returns all keys.
-        found = (key for key in reply.keys if key.key.startswith(request.prefix) and not key.is_redis)
+        found = (key for key in reply.keys if key.key.startswith(request.prefix))
+        found = (key for key in found if not key.is_redis)
         return [key for key in found if self._kinds in ("both", "maps" if key.is_map else "values")]
 
     def key(self, listed: kv.ListedKey) -> Data:
