@@ -56,11 +56,12 @@ race: ## the same load on driftkv, etcd, Cassandra and Valkey in turn: RACE_SECO
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-bench --features driftkv-bench/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and with watches, and 100,000 each with maps and with Redis keys, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, planted bugs, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, sessions beside Valkey with Sentinel, all scenarios on Kubernetes, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
+test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and with watches, and 100,000 each with maps and with Redis keys, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, planted bugs, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, Spring, PHP and Rails on the Redis API, sessions beside Valkey with Sentinel, all scenarios on Kubernetes, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-bench/race --locked -- -D warnings
 	tests/run rolling
 	tests/run overload
 	REDIS_SEQUENCES=10000 tests/clients/run sequences
+	tests/clients/run frameworks
 	tests/run sentinel
 	packaging/try-install cargo
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim

@@ -5,19 +5,16 @@ import sys
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
-from http.client import HTTPConnection
+from contextlib import contextmanager
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
-from harness import PATIENCE_SECONDS, claimed_ports, run, started
+from harness import run
 from page import settings
 from proxy import Store
-from redis import Redis
+from visits import THREADS, log_in_and_out, serving, ttls, visit
 
 HERE = Path(__file__).parent
-THREADS = 8
 # The application, and a name in its block of settings in the manual.
 PYTHON_SITES = {
     "Django's sessions": ("django_site:app", "CACHES"),
@@ -25,20 +22,6 @@ PYTHON_SITES = {
     "Flask-Limiter": ("flask_site:limited()", "RATELIMIT_STORAGE_URI"),
 }
 EXPRESS_SITES = {"connect-redis": "sessions", "express-rate-limit": "limited"}
-
-
-class Page(NamedTuple):
-    status: int
-    text: str
-    cookie: str
-
-
-def visit(port: int, path: str, cookie: str = "") -> Page:
-    with closing(HTTPConnection("127.0.0.1", port, timeout=PATIENCE_SECONDS)) as connection:
-        connection.request("GET", path, headers={"Cookie": cookie})
-        reply = connection.getresponse()
-        new_cookie = reply.getheader("Set-Cookie", "").split(";")[0]
-        return Page(reply.status, reply.read().decode(), new_cookie)
 
 
 def command_of(software: str, url: str, folder: Path) -> list[str]:
@@ -54,39 +37,16 @@ def command_of(software: str, url: str, folder: Path) -> list[str]:
 
 @contextmanager
 def sites(software: str, store: Store, folder: Path, count: int = 3) -> Iterator[list[int]]:
-    *words, last = command_of(software, store.url, folder)
-    with claimed_ports() as base, ExitStack() as stack:
-        ports, servers = list(range(base, base + count)), []
-        for port in ports:
-            command = [*words, last.replace("PORT", str(port))]
-            servers.append(stack.enter_context(started(command, folder, folder / f"{port}.log")))
-        for server in servers:
-            server.await_line("Listening at")
+    with serving(command_of(software, store.url, folder), "Listening at", folder, count) as ports:
         yield ports
-
-
-def ttls(store: Store) -> list[int]:
-    with Redis.from_url(store.url) as client:
-        return [client.ttl(key) for key in client.scan_iter()]
 
 
 @pytest.mark.parametrize("software", ["Django's sessions", "Flask-Session", "connect-redis"])
 def test_a_login_and_a_logout_hold_in_every_process(
     software: str, store: Store, tmp_path: Path
 ) -> None:
-    def come_and_go(number: int) -> None:
-        def seen() -> list[tuple[int, str]]:
-            return [visit(port, "/whoami", cookie)[:2] for port in ports]
-
-        cookie = visit(ports[number % 3], f"/login/user{number}").cookie
-        assert seen() == [(200, f"user{number}")] * 3
-        if number % 4 != 0:
-            assert visit(ports[(number + 1) % 3], "/logout", cookie).status == 200
-            # Someone who has kept the cookie gets nothing for it.
-            assert seen() == [(200, "nobody")] * 3
-
-    with sites(software, store, tmp_path) as ports, ThreadPoolExecutor(THREADS) as threads:
-        list(threads.map(come_and_go, range(40)))
+    with sites(software, store, tmp_path) as ports:
+        log_in_and_out(ports)
     assert [ttl > 3600 for ttl in ttls(store)] == [True] * 10
 
 
