@@ -23,6 +23,8 @@ use crate::plane::{OPERATORS, Plane};
 
 const NAMESPACE: &str = "succession";
 const LEASE: &str = "succession";
+/// The lease, and the clusters that exist when its holder stands still. Their objects' names begin with theirs.
+const OLDER: [&str; 3] = [LEASE, "before", "killed"];
 /// How long a silent holder keeps the lease, and how long a takeover should take.
 const EXPIRY: Duration = Duration::from_secs(15);
 const WANTED: Duration = Duration::from_secs(20);
@@ -178,7 +180,7 @@ impl Stage<'_> {
         assert!(!is_made, "{} acted after {} had taken the lease", old.name, next.name);
         assert!(woken >= at + EXPIRY, "it slept for {:?}", woken.duration_since(at));
         self.until("the next looks after it", async || self.has_set("tempting").await).await;
-        self.wrote_nothing_since(&old, taken);
+        self.began_nothing_since(&old, taken, "tempting");
         taken.duration_since(at).expect("it takes its time")
     }
 
@@ -194,8 +196,7 @@ impl Stage<'_> {
         let taken = self.takes_over(next).await;
         assert!(ended < taken, "{} was still running when {} took the lease", old.name, next.name);
         self.until("the next looks after it", async || self.has_set("unseen").await).await;
-        // After the cut, none of its requests can arrive.
-        self.wrote_nothing_since(&old, at + LOOK);
+        self.began_nothing_since(&old, taken, "unseen");
         taken.duration_since(at).expect("it takes its time")
     }
 
@@ -213,14 +214,22 @@ impl Stage<'_> {
         took
     }
 
-    /// Checks that `operator` sent no write after `since`, not even one for the lease or one that
-    /// was refused.
+    /// Checks that `operator` began no write after `since`, when it had lost the lease and `cluster` was new.
+    ///
+    /// No lease stops a write that was under way when the process stood still. The lease and each older cluster
+    /// have at most one of those, and that of the lease must be refused.
     ///
     /// Order: call this when the log has a later request of another operator.
-    fn wrote_nothing_since(&self, operator: &Operator, since: SystemTime) {
+    fn began_nothing_since(&self, operator: &Operator, since: SystemTime, cluster: &str) {
         let mut late = audit::writes(&self.plane.audit_log(), operator.name);
         late.retain(|write| write.began > since);
-        assert!(late.is_empty(), "{} wrote out of its turn: {late:?}", operator.name);
+        let count = |name: &str| late.iter().filter(|write| write.name.starts_with(name)).count();
+        let is_under_way = |write: &audit::Write| match write.is_lease() {
+            true => !write.is_done,
+            false => !write.name.starts_with(cluster),
+        };
+        let is_fine = late.iter().all(is_under_way) && OLDER.iter().all(|name| count(name) <= 1);
+        assert!(is_fine, "{} wrote out of its turn: {late:?}", operator.name);
     }
 }
 

@@ -61,7 +61,7 @@ fn experiments() -> Vec<String> {
         std::fs::read_dir(root().join("examples")).expect("examples").map(|entry| entry.expect("a file").path());
     let is_cluster = |path: &PathBuf| std::fs::read_to_string(path).unwrap_or_default().contains("kind: KVCluster");
     // The experiments of the laboratory are in a subfolder.
-    let is_experiment = |path: &PathBuf| path.is_file() && !is_cluster(path);
+    let is_experiment = |path: &PathBuf| path.extension().is_some_and(|ending| ending == "yaml") && !is_cluster(path);
     let file = |path: PathBuf| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let mut files: Vec<String> = entries.filter(is_experiment).map(file).collect();
     files.sort_by_key(|file| (file == "crash.yaml", file.clone()));
