@@ -19,6 +19,10 @@ impl Shared {
         if self.layout.is_none() {
             return Some("it has no layout yet; bootstrap the cluster");
         }
+        // Its messages name no layout until then, so members that do not know it yet would drop them silently.
+        if self.outbox.layout_version == 0 {
+            return Some("its first layout is not on disk yet");
+        }
         if self.restoring().is_some() {
             return Some("it runs on a copy of a disk, and waits for the restore of its cluster");
         }

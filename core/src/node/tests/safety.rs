@@ -9,7 +9,7 @@ use crate::data::causality::{Actor, Context, Epoch, State};
 use crate::data::store::{MemStore, Space, Store};
 use crate::node::{Node, Settings};
 use crate::placement::layout::{Layout, Member};
-use crate::shared::effect::{Effect, Failure, Input, Intent, NodeState, Put, Reply};
+use crate::shared::effect::{AdminRequest, Effect, Failure, Input, Intent, NodeState, Put, Reply};
 use crate::shared::message::{BootMark, Message, Purpose, Refusal, Replicate};
 
 #[test]
@@ -96,6 +96,22 @@ fn nothing_leaves_before_the_boot_count_is_on_disk() {
         .iter()
         .filter(|e| matches!(e, Effect::Send { envelope, .. } if matches!(envelope.message, Message::FenceAsk { .. })));
     assert_eq!(asks.count(), 1);
+}
+
+/// A newcomer that served earlier would forward requests that nobody answers.
+#[test]
+fn a_node_serves_only_once_its_first_layout_is_on_disk() {
+    let cluster = ClusterConfig { replication_factor: 1, read_quorum: 1, write_quorum: 1, ..ClusterConfig::default() };
+    let mut store = MemStore::default();
+    let mut node = Node::open(Settings::new(Incarnation(1), cluster), &mut store, Time(0)).unwrap();
+    let (_, booted) = node.run_batch(&mut store, Time(1), []).unwrap();
+    node.synced(booted);
+    let request = AdminRequest::Bootstrap(Layout::first(ClusterId(9), cluster.partitions, 1, vec![member(0)]).unwrap());
+    let (_, adopted) = node.run_batch(&mut store, Time(2), [Input::Admin { token: 0, request }, Input::Tick]).unwrap();
+    assert!(node.shared.has_passed_fence);
+    assert_eq!(node.shared.not_ready(), Some("its first layout is not on disk yet"));
+    node.synced(adopted);
+    assert!(node.is_serving());
 }
 
 #[test]
