@@ -331,7 +331,8 @@ impl Facts {
 }
 
 /// The layout that a write stores as the newest one, if it does.
-fn layout_in(write: &Write) -> Option<Layout> {
+/// The layout that this write stores, if any.
+pub fn layout_in(write: &Write) -> Option<Layout> {
     let bytes = write.new.as_ref().filter(|_| write.space == Space::Meta && write.key == "layout")?;
     Some(Layout::decode(bytes.clone()).expect("a node stores whole layouts"))
 }

@@ -12,7 +12,7 @@ use driftkv_core::layout::Layout;
 use driftkv_core::message::{Envelope, Message};
 use driftkv_core::store::Space;
 
-use crate::facts::{Facts, state_of};
+use crate::facts::{Facts, layout_in, state_of};
 use crate::run::FORGED;
 use crate::world::buckets::Terms;
 use crate::world::disk::Write;
@@ -244,9 +244,12 @@ impl Judge {
 
     /// Shows the oracles for maps and Redis keys the writes that a node has committed.
     pub fn wrote_values(&mut self, node: usize, writes: &[Write]) {
+        // The facts learn of a layout only after the whole batch, but it holds for the writes that follow it.
+        let mut adopted = None;
         for write in writes.iter().filter(|write| !is_discard(write)) {
+            adopted = layout_in(write).or(adopted);
             self.with_values(|values, facts| values.wrote(node, write, facts));
-            self.with_redis(|redis, facts| redis.wrote(node, write, facts));
+            self.with_redis(|redis, facts| redis.wrote(node, write, adopted.as_ref().or(facts.layout_of(node)), facts));
         }
     }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftkv_core::causality::State;
 use driftkv_core::effect::{Achieved, Failure, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
+use driftkv_core::layout::Layout;
 use driftkv_core::redis::{self, Frame, Outcome, Step, Transaction};
 use driftkv_core::store::Space;
 
@@ -108,13 +109,13 @@ impl RedisKeys {
         self.asked.insert(token, Asked { key, request, terms, acknowledged_count, held });
     }
 
-    /// A node has committed this write.
-    pub fn wrote(&mut self, node: usize, write: &Write, facts: &Facts) -> Option<Broken> {
+    /// A node has committed this write, under this layout.
+    pub fn wrote(&mut self, node: usize, write: &Write, layout: Option<&Layout>, facts: &Facts) -> Option<Broken> {
         let old = state_of(write.space, &write.key, write.old.as_ref().filter(|_| write.space == Space::Data));
         let new = state_of(write.space, &write.key, write.new.as_ref());
         let key = new.as_ref().or(old.as_ref())?.0.clone();
         let [old, new] = [old, new].map(|record| record.map(|(_, state)| state).unwrap_or_default());
-        let row = facts.layout_of(node).map(|layout| layout.row(key.partition(PARTITIONS))).unwrap_or_default();
+        let row = layout.map(|layout| layout.row(key.partition(PARTITIONS))).unwrap_or_default();
         let is_owner = row.iter().any(|slot| slot.reader() == Some(incarnation(node)));
         let (story, wall_ms) = (self.stories.get_mut(&key)?, facts.clocks[node].0);
         if new.is_empty() {
