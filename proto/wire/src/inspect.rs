@@ -68,13 +68,13 @@ fn dot(Stamp { dot, term }: Stamp) -> v1::Dot {
 fn write(Write { stamp, payload, is_expired, is_hidden }: Write) -> v1::HeldWrite {
     let (kind, amount) = match payload.item().map(|item| item.part) {
         Some(Part::Expiry(_)) => ("expiry", 0),
+        Some(Part::Baseline(sum)) => ("baseline", sum.total),
+        Some(Part::Receipt) => ("receipt", 0),
         _ if payload.value.is_none() => ("tombstone", 0),
         None => ("value", 0),
         Some(Part::Field { .. }) => ("field", 0),
         Some(Part::ActorCount(sum)) => ("tally", sum.total),
-        Some(Part::Baseline(sum)) => ("baseline", sum.total),
         Some(Part::Provisional { amount, .. }) => ("doubt", amount),
-        Some(Part::Receipt) => ("receipt", 0),
         Some(Part::Whole) => ("map", 0),
     };
     let name = payload.item().map(|item| beginning(&item.name)).unwrap_or_default();
@@ -109,24 +109,38 @@ fn beginning(bytes: &Bytes) -> Bytes {
 mod tests {
     use std::sync::Arc;
 
-    use driftkv_core::causality::{Actor, Dot, Epoch, Item, Kind, Payload};
+    use driftkv_core::causality::{Actor, Dot, Epoch, Item, Kind, Payload, Sum};
     use driftkv_core::id::{Incarnation, RequestId};
     use prost::Message;
 
     use super::*;
 
+    const ACTOR: Actor = Actor { incarnation: Incarnation(1), epoch: Epoch { boot: u32::MAX, number: u64::MAX } };
+    const STAMP: Stamp = Stamp { dot: Dot { actor: ACTOR, counter: u64::MAX }, term: u64::MAX };
+
+    #[test]
+    fn baselines_and_receipts_have_no_value_but_are_no_tombstones() {
+        let shown = |part: Option<Part>| {
+            let kind = part.map(|part| Kind::Item(Arc::new(Item { name: Bytes::new(), update_hash: 0, part })));
+            let payload =
+                Payload { request: RequestId(1), value: None, expires_ms: None, kind: kind.unwrap_or_default() };
+            let held = write(Write { stamp: STAMP, payload, is_expired: false, is_hidden: false });
+            format!("{} {}", held.kind, held.amount)
+        };
+        let baseline = Part::Baseline(Sum { start: STAMP.dot, upto: 1, total: 7 });
+        assert_eq!([Some(baseline), Some(Part::Receipt), None].map(shown), ["baseline 7", "receipt 0", "tombstone 0"]);
+    }
+
     #[test]
     fn the_largest_states_fit_into_a_message_and_say_that_they_are_cut() {
         let long = Bytes::from(vec![7; 5_000]);
-        let actor = Actor { incarnation: Incarnation(1), epoch: Epoch { boot: u32::MAX, number: u64::MAX } };
-        let stamp = Stamp { dot: Dot { actor, counter: u64::MAX }, term: u64::MAX };
         let kind = Kind::Item(Arc::new(Item { name: long.clone(), update_hash: 0, part: Part::Field { time: 1 } }));
         let payload = Payload { request: RequestId(1), value: Some(long.clone()), expires_ms: Some(u64::MAX), kind };
         let held = Held {
             hash: 1,
             redis_type: None,
-            vector: vec![stamp; 300],
-            writes: vec![Write { stamp, payload, is_expired: true, is_hidden: true }; 300],
+            vector: vec![STAMP; 300],
+            writes: vec![Write { stamp: STAMP, payload, is_expired: true, is_hidden: true }; 300],
             entries: vec![Entry { name: long.clone(), content: Content::Value(long), expires_ms: None }; 300],
         };
         let hints = vec![(Incarnation(2), held.clone()); 20];
