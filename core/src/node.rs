@@ -83,8 +83,8 @@ pub struct Node {
     pub(crate) hints: Hints,
     pub(crate) antientropy: AntiEntropy,
     pub(crate) healing: Healing,
-    pub(crate) fetches: BTreeMap<u64, FetchOp>,
-    pub(crate) puts: BTreeMap<u64, PutOp>,
+    pub(crate) fetches: BTreeMap<u64, Box<FetchOp>>,
+    pub(crate) puts: BTreeMap<u64, Box<PutOp>>,
     pub(crate) forwards: Forwards,
     /// The newest forwards that arrived here, to recognise one that the network doubled.
     pub(crate) forwarded_here: Recent<(Incarnation, u64)>,

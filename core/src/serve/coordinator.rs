@@ -52,10 +52,12 @@ pub(crate) enum Route {
 
 /// The partitions of the ordered transactions that are under way.
 pub(crate) fn ordered_partitions<'a>(
-    puts: &'a BTreeMap<u64, PutOp>,
-    fetches: &'a BTreeMap<u64, FetchOp>,
+    puts: &'a BTreeMap<u64, Box<PutOp>>,
+    fetches: &'a BTreeMap<u64, Box<FetchOp>>,
 ) -> impl Iterator<Item = PartitionId> + 'a {
-    puts.values().filter_map(PutOp::ordered_partition).chain(fetches.values().filter_map(FetchOp::ordered_partition))
+    puts.values()
+        .filter_map(|op| op.ordered_partition())
+        .chain(fetches.values().filter_map(|op| op.ordered_partition()))
 }
 
 impl Node {

@@ -243,7 +243,8 @@ impl Engine {
         self.node.set_displaced(self.peers.is_displaced());
         self.clock.skew(self.faults.skew_ms(), at);
         let now = self.clock.time(at);
-        let arrived: Vec<Input> = jobs.drain(..).filter_map(|job| self.input(job, at)).collect();
+        let mut arrived = Vec::with_capacity(jobs.len());
+        arrived.extend(jobs.drain(..).filter_map(|job| self.input(job, at)));
         let (mut inputs, headroom) = self.parking.admit(arrived, &self.node, &mut self.store);
         self.look_at_log(headroom);
         let has_jobs = !inputs.is_empty();

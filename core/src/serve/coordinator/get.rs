@@ -38,7 +38,7 @@ use crate::node::Node;
 use crate::serve::quorum::Quorum;
 use crate::serve::redis;
 use crate::serve::replica::replica;
-use crate::serve::watch;
+use crate::serve::watch::{self, Watches};
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode};
 use crate::shared::message::FetchReply;
@@ -154,6 +154,13 @@ impl FetchOp {
 
     fn damage_due(&self) -> Option<Time> {
         self.damage.due(&self.waiting).filter(|_| matches!(self.phase, Phase::Asking))
+    }
+
+    /// Gives the client with this token what the fold shows.
+    fn answer(&self, shared: &mut Shared, watches: &mut Watches, token: u64, achieved: Achieved) {
+        watches.on_fold(token, &self.fold, shared.wall_ms());
+        let reply = reply::shown(shared, &self.key, &self.fold, achieved);
+        shared.respond(Origin::Client(token), Release::Now, Ok(reply));
     }
 
     fn failure(&self, is_late: bool) -> Failure {
@@ -309,7 +316,7 @@ impl Node {
         if !missing.is_empty() {
             self.read_last_hopes(&mut op, id);
         }
-        self.fetches.insert(id, op);
+        self.fetches.insert(id, Box::new(op));
         self.advance_fetch(store, id)
     }
 
@@ -391,7 +398,7 @@ impl Node {
             op.count_idle(now, late_after_ms);
             if op.quorum.is_reached() && !op.lacks_owner(self.shared.me()) {
                 if matches!(op.reader, Reader::Put(_)) {
-                    return self.end_fetch(id).map_or(Ok(()), |op| self.begin_put(store, op));
+                    return self.end_fetch(id).map_or(Ok(()), |op| self.begin_put(store, *op));
                 }
                 if op.is_monotonic() {
                     self.begin_monotonic(store, id)?;
@@ -416,7 +423,7 @@ impl Node {
         Ok(())
     }
 
-    fn end_fetch(&mut self, id: u64) -> Option<FetchOp> {
+    fn end_fetch(&mut self, id: u64) -> Option<Box<FetchOp>> {
         self.answered.remove(&id);
         self.shared.timers.remove(Owner::Fetch.op(id));
         self.fetches.remove(&id)
@@ -435,23 +442,14 @@ impl Node {
     /// Answers an eventual read that R replicas have decided, once the state that this node
     /// contributed is synced.
     fn answer_if_synced(&mut self, id: u64) {
-        let Some(op) = self.fetches.get(&id) else { return };
+        let Some(op) = self.fetches.get_mut(&id) else { return };
         let Reader::Client { token, .. } = op.reader else { return };
         if op.is_local_shown && !self.shared.is_synced(op.gate) {
             return;
         }
-        let (key, fold, achieved) = (op.key.clone(), op.fold.clone(), op.quorum.achieved());
-        self.answer(token, Release::Now, &key, &fold, achieved);
+        op.answer(&mut self.shared, &mut self.watches, token, op.quorum.achieved());
+        op.phase = Phase::Answered;
         self.answered.insert(id);
-        if let Some(op) = self.fetches.get_mut(&id) {
-            op.phase = Phase::Answered;
-        }
-    }
-
-    fn answer(&mut self, token: u64, release: Release, key: &Key, fold: &State, achieved: Achieved) {
-        self.watches.on_fold(token, fold, self.shared.wall_ms());
-        let reply = reply::shown(&self.shared, key, fold, achieved);
-        self.shared.respond(Origin::Client(token), release, Ok(reply));
     }
 
     fn fail_fetch(&mut self, id: u64, failure: Failure) {

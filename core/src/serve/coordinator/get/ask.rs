@@ -184,7 +184,7 @@ impl Node {
         id: u64,
         from: Incarnation,
     ) -> Result<(), StoreError> {
-        let is_asking = |op: &&mut FetchOp| matches!(op.phase, Phase::Asking) && op.waiting.waits_for(from);
+        let is_asking = |op: &&mut Box<FetchOp>| matches!(op.phase, Phase::Asking) && op.waiting.waits_for(from);
         if let Some(op) = self.fetches.get_mut(&id).filter(is_asking) {
             op.meet_damage(&self.shared, from);
             self.widen_fetch(store, id, usize::MAX)?;
@@ -195,10 +195,8 @@ impl Node {
     /// Asks the owners whose records were damaged again, if it is time.
     pub(super) fn ask_damaged(&mut self, store: &dyn Store, id: u64) -> Result<(), StoreError> {
         let now = self.shared.now();
-        let is_due = |op: &FetchOp| op.damage_due().is_some_and(|at| at <= now);
-        let Some(mut op) = self.fetches.get(&id).is_some_and(is_due).then(|| self.fetches.remove(&id)).flatten() else {
-            return Ok(());
-        };
+        let is_due = self.fetches.get(&id).and_then(|op| op.damage_due()).is_some_and(|at| at <= now);
+        let Some(mut op) = is_due.then(|| self.fetches.remove(&id)).flatten() else { return Ok(()) };
         for owner in op.damage.owners.clone() {
             if owner == self.shared.me() {
                 self.shared.opened_in_batch(Owner::Fetch.op(id));

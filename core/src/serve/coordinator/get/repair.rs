@@ -135,7 +135,7 @@ impl Node {
         }
         let (token, achieved) = (*token, achieved.clone());
         if let Some(op) = self.end_fetch(id) {
-            self.answer(token, Release::Now, &op.key, &op.fold, achieved);
+            op.answer(&mut self.shared, &mut self.watches, token, achieved);
         }
     }
 

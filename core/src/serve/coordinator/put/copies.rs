@@ -154,7 +154,7 @@ impl Node {
         if is_any_missing {
             self.write_last_hopes(&mut op, id, release);
         }
-        self.puts.insert(id, op);
+        self.puts.insert(id, Box::new(op));
         self.advance_put(id);
         Ok(())
     }
@@ -165,7 +165,7 @@ impl Node {
         store: &mut dyn Store,
         changed: &BTreeSet<PartitionId>,
     ) -> Result<(), StoreError> {
-        let stale: Vec<(u64, PutOp)> = self.puts.extract_if(.., |_, op| changed.contains(&op.partition)).collect();
+        let stale: Vec<_> = self.puts.extract_if(.., |_, op| changed.contains(&op.partition)).collect();
         for (id, mut op) in stale {
             self.shared.timers.remove(Owner::Put.op(id));
             self.answered.remove(&id);
@@ -191,7 +191,7 @@ impl Node {
             }
             self.send_copies(
                 store,
-                op,
+                *op,
                 &state,
                 if stands_in { Role::Fallback } else { Role::Primary },
                 Release::AfterSync,
