@@ -23,7 +23,8 @@ const IDLE_WATCHES: usize = 10_000;
 const WATCHES_OF_A_CONNECTION: usize = 100;
 const WAIT: Duration = Duration::from_secs(30);
 const IN_FLIGHT: u32 = 64;
-const ROUNDS: u32 = 9;
+/// The speed of a shared machine changes by more than the cost that is looked for, so the rounds are many and short.
+const ROUNDS: u32 = 45;
 const DELAY_MS_MAX: f64 = 100.0;
 const COST_RATIO_MAX: f64 = 1.1;
 
