@@ -20,6 +20,7 @@ jobs:
       with: {cache: false}
     - uses: actions/setup-go@v6
       with: {go-version: stable, cache: false}
+    - run: sudo apt-get update && sudo apt-get install -y default-jdk-headless maven php-cli php-redis ruby-activesupport ruby-redis
     # The project's own Kubernetes needs root.
     - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" make test-long
       env: {REQUIRE_ALL: "1", CARGO_INCREMENTAL: "0"}
