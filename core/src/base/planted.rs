@@ -368,6 +368,8 @@ pub enum Bug {
     FirstOwnerAsksNobody,
     /// A transaction runs although its watched key has changed (Redis keys).
     WatchedKeyIgnored,
+    /// A leader does not write a retry that changes nothing, so its first attempt can still run (Redis keys).
+    UnchangedRetryIsNotWritten,
 }
 
 #[cfg(feature = "planted")]

@@ -29,7 +29,7 @@ pub(crate) use view::{View, describe};
 
 use crate::base::codec::{Malformed, Reader, put_bytes};
 pub use crate::base::frame::Frame;
-pub use crate::base::script::{Interpreter, Interrupt, Script};
+pub use crate::base::script::{Interpreter, Interrupt, Invocation, Script};
 use crate::data::causality::State;
 use crate::data::map::{Content, Entry};
 
@@ -127,6 +127,12 @@ impl Value {
     /// The bytes of its names and fields.
     pub fn size(&self) -> usize {
         self.fields.iter().map(|(name, value)| name.len() + value.len()).sum()
+    }
+
+    /// The value that a [`Step::Take`] has found, from its reply.
+    pub fn taken(reply: Frame) -> Option<Value> {
+        let Frame::Bulk(encoded) = reply else { return None };
+        Value::read(&mut Reader::new(encoded)).ok()?
     }
 
     fn write(value: Option<&Value>, out: &mut BytesMut) {

@@ -86,7 +86,7 @@ pub(super) fn lead(replica: &mut Replica, put: &Put, held: &State) -> Result<(Op
     let before = whole_map::inner(held);
     let Ran { replies, state, .. } = run(replica, put, &transaction, (&before, held), whole_map::LEADER)?;
     // A retry is written even if it changes nothing. Otherwise its first attempt could arrive later, and run as well.
-    let state = state.or(put.is_retry.then_some(before));
+    let state = state.or((put.is_retry && !planted(Bug::UnchangedRetryIsNotWritten)).then_some(before));
     let update_hash = value_hash(put.value.as_ref());
     Ok((state.map(|state| whole::wrap(&state, put.request, update_hash)), Outcome::Ran(replies)))
 }
@@ -107,7 +107,7 @@ fn run(
     let shared = &*replica.shared;
     let author = maps::author(shared, put, actor, ProvisionalClock::default(), shared.wall_ms());
     let limits = shared.settings.cluster.limits;
-    let context = Context { key: put.key.key(), limits, interpreter: shared.settings.interpreter };
+    let context = Context { key: put.key.key(), user: &put.user, limits, interpreter: shared.settings.interpreter };
     let ran = transaction.write(before, author, context)?;
     let nothing = State::default();
     let write = (put, &nothing.context());

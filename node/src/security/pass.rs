@@ -185,7 +185,7 @@ impl AuthContext {
                 Request::Put(put) => checked.demand(call, Right::Write, Some(&put.key.bucket_name()))?,
             }
             if let (Request::Put(put), Some(Holder::User { user, .. })) = (&mut request, &checked.holder)
-                && user.max_keys.or(user.max_bytes).is_some()
+                && (user.max_keys.or(user.max_bytes).is_some() || put.key.is_redis())
             {
                 put.user = user.name.clone().into();
             }

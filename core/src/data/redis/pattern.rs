@@ -118,7 +118,8 @@ fn class(mut text: &[u8], is_negated: bool) -> (Token, &[u8]) {
 impl ScanOptions {
     /// Reads a cursor, which is a number without a sign.
     pub fn cursor(word: &[u8]) -> Result<u64, Frame> {
-        str::from_utf8(word).ok().and_then(|word| word.parse().ok()).ok_or_else(|| Frame::error("invalid cursor"))
+        let number = str::from_utf8(word.trim_ascii_start()).ok().and_then(|word| word.parse().ok());
+        number.ok_or_else(|| Frame::error("invalid cursor"))
     }
 
     /// Reads the options. Which of them its command takes is for the caller to check.

@@ -68,7 +68,8 @@ fn try_write(before: &State, transaction: &Transaction, writer: u64, wall_ms: u6
         provisional_clock: ProvisionalClock::default(),
         clock: HybridClock { wall_ms, has_ticks: true },
     };
-    let context = Context { key: &Bytes::from_static(b"k"), limits: Limits::default(), interpreter: None };
+    let (key, user) = (&Bytes::from_static(b"k"), &Bytes::new());
+    let context = Context { key, user, limits: Limits::default(), interpreter: None };
     transaction.write(before, author, context)
 }
 
@@ -168,7 +169,7 @@ proptest! {
         (at, byte) in (any::<Index>(), any::<u8>()),
     ) {
         let snapshot = read(&states[3], false, START_MS);
-        transaction.steps.push(Step::Restore { value: snapshot.value.clone(), overwrites: true });
+        transaction.steps.extend([Step::Restore { value: snapshot.value.clone(), overwrites: true }, Step::Take]);
         prop_assert_eq!(&Transaction::decode(transaction.encode()).unwrap(), &transaction);
         for outcome in [Outcome::Ran(write(&states[3], &transaction, 7, START_MS).replies), Outcome::Read(snapshot)] {
             let mut out = BytesMut::new();

@@ -10,7 +10,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::apply::apply;
 use super::draft::Draft;
-use super::{Allowance, Command, Frame, Interpreter, Interrupt, Outcome, Script, Snapshot, Value, View, put_bytes};
+use super::{
+    Allowance, Command, Frame, Interpreter, Interrupt, Invocation, Outcome, Script, Snapshot, Value, View, put_bytes,
+};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::config::Limits;
 use crate::data::causality::State;
@@ -49,12 +51,15 @@ pub enum Step {
         /// Otherwise a key that exists stays as it is.
         overwrites: bool,
     },
+    /// Deletes the key, and replies with the value that it had ([`Value::taken`]).
+    Take,
 }
 
 /// Where a transaction runs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Context<'a> {
     pub(crate) key: &'a Bytes,
+    pub(crate) user: &'a Bytes,
     pub(crate) limits: Limits,
     pub(crate) interpreter: Option<Interpreter>,
 }
@@ -80,7 +85,7 @@ impl Step {
         match self {
             Step::Command(command, words) => command.needs_for(words),
             Step::Script(_) => Some(Allowance::Scripts),
-            Step::Restore { .. } => None,
+            Step::Restore { .. } | Step::Take => None,
         }
     }
 
@@ -93,7 +98,7 @@ impl Step {
     pub fn is_ordered(&self) -> bool {
         match self {
             Step::Command(command, words) => command.is_ordered(words),
-            Step::Script(_) => true,
+            Step::Script(_) | Step::Take => true,
             Step::Restore { overwrites, .. } => !overwrites,
         }
     }
@@ -106,6 +111,7 @@ impl Step {
                 Step::Command(_, words) => sum(words),
                 Step::Script(script) => script.text.len() + sum(&script.arguments),
                 Step::Restore { value, .. } => value.as_ref().map_or(0, Value::size),
+                Step::Take => 0,
             }
     }
 
@@ -114,16 +120,19 @@ impl Step {
             Step::Command(command, _) => command.may_grow(),
             Step::Script(_) => true,
             Step::Restore { value, .. } => value.is_some(),
+            Step::Take => false,
         }
     }
 
-    fn run(&self, draft: &mut Draft, context: Context) -> Frame {
+    /// `follows_script`: whether a script of its transaction has run before it.
+    fn run(&self, draft: &mut Draft, context: Context, follows_script: bool) -> Frame {
         match self {
             Step::Command(command, words) => command.run(draft, words),
             Step::Script(script) => {
                 let key = Some(context.key).filter(|_| script.key_count > 0);
                 let Some(interpret) = context.interpreter else { return draft.exceed("this node runs no scripts") };
-                match interpret(script, context.key, &mut |words| call_from_script(draft, key, words)) {
+                let invocation = Invocation { key: context.key, user: context.user, is_first: !follows_script };
+                match interpret(script, invocation, &mut |words| call_from_script(draft, key, words)) {
                     Ok(reply) if reply.size() <= context.limits.value_bytes_max as usize + SCRIPT_REPLY_BYTES_MORE => {
                         reply
                     }
@@ -148,6 +157,12 @@ impl Step {
                 draft.limits = context.limits;
                 restored.map_or_else(|error| error, |()| true.into())
             }
+            Step::Take => {
+                let mut encoded = BytesMut::new();
+                Value::write(draft.value.as_ref(), &mut encoded);
+                draft.clear();
+                Frame::Bulk(encoded.freeze())
+            }
         }
     }
 
@@ -166,13 +181,16 @@ impl Step {
                 out.put_slice(&[2, u8::from(*overwrites)]);
                 Value::write(value.as_ref(), out);
             }
+            Step::Take => out.put_u8(3),
         }
     }
 
     fn read(r: &mut Reader) -> Result<Step, Malformed> {
         let kind = r.u8()?;
-        if kind == 2 {
-            return Ok(Step::Restore { overwrites: r.flag()?, value: Value::read(r)? });
+        match kind {
+            2 => return Ok(Step::Restore { overwrites: r.flag()?, value: Value::read(r)? }),
+            3 => return Ok(Step::Take),
+            _ => {}
         }
         let (first, key_count) = (r.bytes()?, r.u32()?);
         let words = (0..r.count(4)?).map(|_| r.bytes()).collect::<Result<_, _>>()?;
@@ -208,7 +226,7 @@ fn call_from_script(draft: &mut Draft, key: Option<&Bytes>, mut words: Vec<Bytes
         Ok(call) => {
             let run = |(_, step): &(Bytes, Step)| match step {
                 Step::Command(command, words) => command.run(draft, words),
-                Step::Script(_) | Step::Restore { .. } => Frame::syntax_error(),
+                Step::Script(_) | Step::Restore { .. } | Step::Take => Frame::syntax_error(),
             };
             call.combine.reply(call.steps.iter().map(run).collect())
         }
@@ -229,7 +247,9 @@ impl Transaction {
     /// Its form as the value of a put.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(32 + self.steps.iter().map(Step::size).sum::<usize>());
-        let (grows, is_ordered) = (self.steps.iter().any(Step::may_grow), self.steps.iter().any(Step::is_ordered));
+        // A read beside a write shows what that write replaces, as a condition does.
+        let is_ordered = self.steps.iter().any(|step| step.is_ordered() || !step.is_write());
+        let grows = self.steps.iter().any(Step::may_grow);
         out.put_slice(&[VERSION, grows.into(), is_ordered.into(), self.watched.is_some().into()]);
         self.watched.into_iter().for_each(|version| out.put_u128(version));
         out.put_u32(self.steps.len() as u32);
@@ -245,7 +265,7 @@ impl Transaction {
         }
         let (_grows, _is_ordered, is_watched) = (r.flag()?, r.flag()?, r.flag()?);
         let watched = is_watched.then(|| r.u128()).transpose()?;
-        let steps: Vec<Step> = (0..r.count(3)?).map(|_| Step::read(&mut r)).collect::<Result<_, _>>()?;
+        let steps: Vec<Step> = (0..r.count(1)?).map(|_| Step::read(&mut r)).collect::<Result<_, _>>()?;
         r.end()?;
         let transaction = Transaction { steps, watched };
         if transaction.is_within_limits() { Ok(transaction) } else { Err(Malformed("too many steps")) }
@@ -280,7 +300,7 @@ impl Transaction {
             return Ok(Outcome::Aborted);
         }
         let mut draft = Draft::new(snapshot.value, snapshot.wall_ms, limits, false);
-        self.run(&mut draft, Context { key, limits, interpreter: None }).map(Outcome::Ran)
+        self.run(&mut draft, Context { key, user: &Bytes::new(), limits, interpreter: None }).map(Outcome::Ran)
     }
 
     /// Runs it on `before`.
@@ -297,8 +317,10 @@ impl Transaction {
 
     fn run(&self, draft: &mut Draft, context: Context) -> Result<Vec<Frame>, Interrupt> {
         let (mut bytes, bytes_max) = (0, context.limits.value_bytes_max as usize + REPLY_BYTES_MORE);
+        let mut follows_script = false;
         let run = |step: &Step| {
-            let reply = step.run(draft, context);
+            let reply = step.run(draft, context, follows_script);
+            follows_script |= matches!(step, Step::Script(_));
             bytes += reply.size();
             if bytes > bytes_max {
                 draft.exceed(format_args!(

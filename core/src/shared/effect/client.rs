@@ -129,7 +129,7 @@ pub struct Put {
     pub is_retry: bool,
     /// Whether the last write wins. Core sets this by the bucket.
     pub is_timed: bool,
-    /// The name of the user who sends it, if that user has a quota. Otherwise it is empty.
+    /// The name of the user who sends it, if that user has a quota or this is a transaction. Otherwise it is empty.
     pub user: Bytes,
     /// Replicas to read, for the intents that read.
     pub r: u32,

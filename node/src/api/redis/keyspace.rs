@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use driftkv_core::effect::{Filter, List, Shown};
 use driftkv_core::id::Key;
-use driftkv_core::redis::{Frame, Pattern, ScanOptions, Step, Transaction};
+use driftkv_core::redis::{Frame, Pattern, ScanOptions, Step, Transaction, Value};
 use futures_util::{StreamExt, TryStreamExt};
 
 use super::store::{Fault, Store};
@@ -93,16 +93,20 @@ impl Store<'_> {
         Ok(())
     }
 
-    /// Order: the target is written first, so that a failure leaves both keys and never neither.
+    /// Order: the target is written first, so that a failure leaves both keys and never neither. It is written again if
+    /// the source has changed meanwhile, or those writes would be lost.
     pub(super) async fn rename(&self, source: &Bytes, target: &Bytes) -> Result<Frame, Frame> {
         self.check_write()?;
         let value = self.read(source).await?.value.ok_or_else(|| Frame::error("no such key"))?;
         if source == target {
             return Ok(Frame::OK);
         }
-        let restore = |value| Transaction::of(Step::Restore { value, overwrites: true });
-        self.write(target, &restore(Some(value))).await?;
-        self.write(source, &restore(None)).await.map_err(Fault::with_unknown_outcome)?;
+        let restore = |value| Transaction::of(Step::Restore { value: Some(value), overwrites: true });
+        self.write(target, &restore(value.clone())).await?;
+        let mut taken = self.write(source, &Transaction::of(Step::Take)).await.map_err(Fault::with_unknown_outcome)?;
+        if let Some(newer) = taken.pop().and_then(Value::taken).filter(|taken| *taken != value) {
+            self.write(target, &restore(newer)).await.map_err(Fault::with_unknown_outcome)?;
+        }
         Ok(Frame::OK)
     }
 

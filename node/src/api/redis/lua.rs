@@ -1,40 +1,36 @@
 //! Runs the scripts of Redis clients in Lua 5.1. Each run has a state of its own, and `sandbox.lua` says what is in it.
 //!
-//! A script blocks the engine, so it has budgets of instructions, memory and processor time. The last is for the few
-//! instructions that work on long strings. All scripts together get half of the engine's time.
+//! A script blocks the engine, so it has budgets of instructions, memory and processor time. The last is for
+//! compiling, for many similar arguments, and for the few instructions that work on long strings.
 //! Invariant: a script that meets one of our limits ends with an `Err`, and core then drops its whole transaction.
 
-use std::cell::Cell;
+mod budget;
+
 use std::rc::Rc;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use driftkv_core::redis::{Frame, Interrupt, Script};
+use driftkv_core::redis::{Frame, Interrupt, Invocation, Script};
 use mlua::chunk::ChunkMode;
 use mlua::{Function, HookTriggers, Lua, LuaOptions, LuaString, StdLib, Table, Value, VmState};
-use rustix::time::{ClockId, clock_gettime};
 
+use self::budget::Budget;
 use super::scripts::{hex, sha1};
 
-/// The longest script.
-pub(super) const TEXT_BYTES_MAX: usize = 64 << 10;
-const INSTRUCTIONS_MAX: u32 = 100_000;
+/// The longest script. Some texts take a time to compile that grows with the square of their length.
+pub(super) const TEXT_BYTES_MAX: usize = 16 << 10;
 const MEMORY_BYTES_MAX: usize = 16 << 20;
-const PROCESSOR_TIME_MAX: Duration = Duration::from_millis(100);
-/// Scripts together run for no longer than this without a pause. The pause is as long as they have run.
-const BURST: Duration = Duration::from_millis(100);
 /// The budgets are checked after so many instructions.
 const INSTRUCTIONS_UNCHECKED: u32 = 4;
 /// What Lua says when it gets no more memory.
 const NO_MEMORY: &str = "not enough memory";
 
-thread_local! {
-    /// Until when the scripts that have run here would have to pause.
-    static RESTED_AT: Cell<Option<Instant>> = const { Cell::new(None) };
+/// Refuses a script that Redis would compile.
+pub(super) fn check_limits(text: &[u8]) -> Result<(), String> {
+    if text.len() > TEXT_BYTES_MAX || text.starts_with(b"#!") {
+        return Err(format!("a script with #! or more than {TEXT_BYTES_MAX} bytes is beyond the limit of driftkv"));
+    }
+    Ok(())
 }
-
-/// Which budget a script has exceeded, if any.
-type Exceeded = Rc<Cell<Option<&'static str>>>;
 
 /// Refuses a script that cannot be compiled.
 pub(super) fn check(text: &[u8]) -> Result<(), Frame> {
@@ -43,18 +39,17 @@ pub(super) fn check(text: &[u8]) -> Result<(), Frame> {
 }
 
 /// The [`driftkv_core::redis::Interpreter`] of a node.
-pub fn interpret(script: &Script, key: &Bytes, call: &mut dyn FnMut(Vec<Bytes>) -> Frame) -> Result<Frame, Interrupt> {
-    let (began, exceeded) = (Instant::now(), Exceeded::default());
-    let rested_at = RESTED_AT.get().map_or(began, |at| at.max(began));
-    if rested_at > began + BURST {
-        return Err(Interrupt::Busy);
-    }
-    let reply = new_state().and_then(|lua| run(&lua, script, key, call, &exceeded));
-    RESTED_AT.set(Some(rested_at + 2 * began.elapsed()));
+pub fn interpret(
+    script: &Script,
+    invocation: Invocation,
+    call: &mut dyn FnMut(Vec<Bytes>) -> Frame,
+) -> Result<Frame, Interrupt> {
+    let budget = Rc::new(Budget::begin(invocation).ok_or(Interrupt::Busy)?);
+    let reply = new_state().and_then(|lua| run(&lua, script, invocation.key, call, &budget));
     let beyond = |budget| format!("the script is beyond the limit of driftkv, which is {budget}");
-    Err(Interrupt::Limit(match (exceeded.get(), reply) {
+    Err(Interrupt::Limit(match (budget.end(invocation), reply) {
         (None, Ok(reply)) => return Ok(reply),
-        (Some(budget), _) => beyond(budget),
+        (Some(exceeded), _) => beyond(exceeded),
         (None, Err(error)) if message(&error).contains(NO_MEMORY) => beyond("16 MiB of memory"),
         (None, Err(error)) => message(&error),
     }))
@@ -68,10 +63,7 @@ fn new_state() -> mlua::Result<Lua> {
 
 /// Compiled chunks are refused, because Lua does not verify them.
 fn compile(lua: &Lua, text: &[u8]) -> mlua::Result<Function> {
-    if text.len() > TEXT_BYTES_MAX || text.starts_with(b"#!") {
-        let why = format!("flags after #! and more than {TEXT_BYTES_MAX} bytes are beyond the limit of driftkv");
-        return Err(mlua::Error::runtime(why));
-    }
+    check_limits(text).map_err(mlua::Error::runtime)?;
     lua.load(text).set_name("@user_script").set_mode(ChunkMode::Text).into_function()
 }
 
@@ -80,26 +72,27 @@ fn run(
     script: &Script,
     key: &Bytes,
     call: &mut dyn FnMut(Vec<Bytes>) -> Frame,
-    exceeded: &Exceeded,
+    budget: &Rc<Budget>,
 ) -> mlua::Result<Frame> {
     let function = compile(lua, &script.text)?;
-    let keys = strings(lua, std::iter::repeat_n(key, script.key_count as usize))?;
-    let arguments = strings(lua, script.arguments.iter())?;
-    let (is_done, result) = lua.scope(|scope| {
+    let keys = strings(lua, std::iter::repeat_n(key, script.key_count as usize), budget)?;
+    let arguments = strings(lua, script.arguments.iter(), budget)?;
+    let (is_done, result, has_met_limit) = lua.scope(|scope| {
         let call = scope.create_function_mut(|lua, (words, count): (Table, usize)| {
             to_lua(lua, words_of(&words, count)?.map_or_else(|error| error, &mut *call))
         })?;
         let sha1hex = lua.create_function(|_, text: LuaString| Ok(hex(sha1(&text.as_bytes()))))?;
         let sandbox: Function = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").call((call, sha1hex))?;
-        limit(lua, Rc::clone(exceeded))?;
-        sandbox.call::<(bool, Value)>((function, keys, arguments))
+        let budget = Rc::clone(budget);
+        lua.set_hook(HookTriggers::new().every_nth_instruction(INSTRUCTIONS_UNCHECKED), move |_, _| {
+            budget.spend(INSTRUCTIONS_UNCHECKED).map(|()| VmState::Continue).map_err(mlua::Error::runtime)
+        })?;
+        sandbox.call::<(bool, Value, bool)>((function, keys, arguments))
     })?;
     let mut left = MEMORY_BYTES_MAX;
     match result {
         Value::String(text) if !is_done && text == NO_MEMORY => Err(mlua::Error::runtime(NO_MEMORY)),
-        Value::String(text) if !is_done && text.to_string_lossy().contains("of driftkv") => {
-            Err(mlua::Error::runtime(text.to_string_lossy()))
-        }
+        Value::String(text) if has_met_limit => Err(mlua::Error::runtime(text.to_string_lossy())),
         Value::Error(error) if message(&error).contains(NO_MEMORY) => Err(*error),
         Value::Error(error) => Ok(Frame::error(message(&error))),
         Value::Table(_) | Value::String(_) | Value::Integer(_) if !is_done => {
@@ -115,29 +108,15 @@ fn run(
     }
 }
 
-/// Ends the script when it has used up its instructions or its time.
-fn limit(lua: &Lua, exceeded: Exceeded) -> mlua::Result<()> {
-    let (instructions, began, used_before) = (Cell::new(0), Instant::now(), processor_time());
-    lua.set_hook(HookTriggers::new().every_nth_instruction(INSTRUCTIONS_UNCHECKED), move |_, _| {
-        instructions.set(instructions.get() + INSTRUCTIONS_UNCHECKED);
-        if instructions.get() > INSTRUCTIONS_MAX {
-            exceeded.set(Some("100,000 instructions"));
-        // The wall clock is cheaper to read, and a thread that had to wait must not count as slow.
-        } else if began.elapsed() > PROCESSOR_TIME_MAX && processor_time() > used_before + PROCESSOR_TIME_MAX {
-            exceeded.set(Some("100 ms of processor time"));
-        }
-        exceeded.get().map_or(Ok(VmState::Continue), |budget| Err(mlua::Error::runtime(budget)))
-    })
-}
-
-fn processor_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
-}
-
 /// Each element is dropped before the next is made, because Lua can hold only a few thousand values for us.
-fn strings<'a>(lua: &Lua, all: impl Iterator<Item = &'a Bytes>) -> mlua::Result<Table> {
+/// Lua hashes only some bytes of a long string, so similar ones take a time that grows with the square of their number.
+fn strings<'a>(lua: &Lua, all: impl Iterator<Item = &'a Bytes>, budget: &Budget) -> mlua::Result<Table> {
     let table = lua.create_table()?;
-    all.into_iter().try_for_each(|bytes| table.raw_push(lua.create_string(bytes)?)).map(|()| table)
+    for bytes in all {
+        budget.spend(0).map_err(mlua::Error::runtime)?;
+        table.raw_push(lua.create_string(bytes)?)?;
+    }
+    Ok(table)
 }
 
 /// The words of a command that a script calls, or the error that it gets.
@@ -146,7 +125,7 @@ fn words_of(words: &Table, count: usize) -> mlua::Result<Result<Vec<Bytes>, Fram
     for index in 1..=count {
         all.push(match words.raw_get(index)? {
             Value::String(text) => copy(&text, &mut left)?,
-            Value::Integer(number) => number.to_string().into(),
+            Value::Integer(number) => spelt(number as f64).into(),
             Value::Number(number) => spelt(number).into(),
             _ => return Ok(Err(Frame::error("Command arguments must be strings or integers"))),
         });
@@ -233,18 +212,23 @@ fn message(error: &mlua::Error) -> String {
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 
     /// Each command is answered with its last word.
     fn eval(text: &str) -> Result<Frame, Interrupt> {
-        RESTED_AT.set(None);
-        eval_without_rest(text)
+        eval_with(text, vec!["a".into(); 9_000])
     }
 
-    fn eval_without_rest(text: &str) -> Result<Frame, Interrupt> {
-        let script = Script { text: text.to_owned().into(), key_count: 1, arguments: vec!["a".into(); 9_000] };
-        interpret(&script, &"k".into(), &mut |mut words| words.pop().map_or(Frame::error("empty"), Frame::Bulk))
+    /// Each run has a thread of its own, so that it owes no pause.
+    fn eval_with(text: &str, arguments: Vec<Bytes>) -> Result<Frame, Interrupt> {
+        let script = Script { text: text.to_owned().into(), key_count: 1, arguments };
+        let run = move || {
+            let invocation = Invocation { key: &"k".into(), user: &Bytes::new(), is_first: true };
+            interpret(&script, invocation, &mut |mut words| words.pop().map_or(Frame::error("empty"), Frame::Bulk))
+        };
+        std::thread::spawn(run).join().unwrap()
     }
 
     fn limit_of(text: &str) -> String {
@@ -272,6 +256,8 @@ mod tests {
         assert_eq!(eval("redis.call() return 1"), Ok(Frame::error("empty")));
         assert_eq!([-0.0, 1e21, 1e-7, 0.1, 1e17].map(spelt), ["0", "1e+21", "1e-7", "0.1", "100000000000000000"]);
         assert_eq!(eval("redis.pcall() return 1"), Ok(number(1)));
+        assert_eq!(eval("return redis.call('x', 5e18)"), Ok(bulk("5e+18")));
+        assert_eq!(eval("error('a fault of driftkv', 0)"), Ok(Frame::error("a fault of driftkv")));
         assert_eq!(
             eval("local t = {1, 2} table.insert(t, 1, 0) table.remove(t) return t"),
             Ok(Frame::Array(vec![number(0), number(1)]))
@@ -297,10 +283,12 @@ mod tests {
     }
 
     #[test]
-    fn scripts_must_pause_after_one_has_used_up_its_time() {
-        assert!(limit_of("local s = ('x'):rep(2e6) while true do local _ = s < s end").contains("processor time"));
-        RESTED_AT.set(RESTED_AT.get().map(|at| at + Duration::from_secs(60)));
-        assert_eq!(eval_without_rest("return 1"), Err(Interrupt::Busy));
+    fn arguments_whose_hashes_collide_count_towards_the_time() {
+        // Of 96 bytes, Lua hashes each fourth one from the end.
+        let similar =
+            (0..60_000).map(|number| format!("{:x<88}{:03}x{:03}x", "", number / 1_000, number % 1_000).into());
+        let ended = eval_with("return #ARGV", similar.collect());
+        assert!(matches!(&ended, Err(Interrupt::Limit(why)) if why.contains("processor time")), "{ended:?}");
     }
 
     #[test]
@@ -312,6 +300,8 @@ mod tests {
             "return ('a'):find('a')".to_owned(),
             "return string.gsub('a', 'a', 'b')".to_owned(),
             "x = 1".to_owned(),
+            "KEYS = {}".to_owned(),
+            "table.foreach({}, type)".to_owned(),
             "return unpack({}, -2^31, 2^31 - 1)".to_owned(),
             "table.insert({}, -2^31 + 1, 1)".to_owned(),
             "table.insert({}, '-2147483647', 1)".to_owned(),

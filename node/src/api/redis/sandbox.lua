@@ -4,21 +4,32 @@ local call, sha1hex = ...
 local error, select, type, find, rep, insert, remove, unpack =
   error, select, type, string.find, string.rep, table.insert, table.remove, unpack
 
+-- Ends the script at one of our limits. Unlike other errors, these take back what it has written.
+local has_met_limit = false
+local function exceed(why, level)
+  has_met_limit = true
+  error(why, level + 1)
+end
+
 -- Returns a count or an index if it is small. A table with gaps can have a length of billions.
 local function small(number)
   local value = tonumber(number)
   if value and not (value > -1e5 and value < 1e5) then
-    error("a count or an index of 100,000 or more is beyond the limit of driftkv", 3)
+    exceed("a count or an index of 100,000 or more is beyond the limit of driftkv", 3)
   end
   return number
 end
 
 local function missing(_, name)
-  error("the global '" .. tostring(name) .. "' does not exist in the scripts of driftkv", 2)
+  exceed("the global '" .. tostring(name) .. "' does not exist in the scripts of driftkv", 2)
+end
+
+local function read_only(_, name)
+  exceed("the scripts of driftkv cannot set the global '" .. tostring(name) .. "'; declare it as local", 2)
 end
 
 local function refuse()
-  error("this function is beyond the limit of driftkv", 2)
+  exceed("this function is beyond the limit of driftkv", 2)
 end
 
 -- Strings find their methods in this very table.
@@ -31,10 +42,11 @@ end
 
 local redis = {
   LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+  REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
   REDIS_VERSION = "7.2.0", REDIS_VERSION_NUM = 0x070200,
   log = function() end,
   set_repl = refuse,
-  setresp = function(version) return version == 2 or refuse() end,
+  setresp = function(version) if version ~= 2 then refuse() end end,
   replicate_commands = function() return true end,
   sha1hex = function(text) return sha1hex(text) end,
   status_reply = function(text) return { ok = text .. "" } end,
@@ -58,6 +70,8 @@ local world = {
   unpack = function(list, first, last) return unpack(list, small(first or 1), small(last or #list)) end,
   table = {
     concat = table.concat,
+    foreach = refuse,
+    foreachi = refuse,
     getn = table.getn,
     maxn = refuse,
     sort = refuse,
@@ -72,7 +86,7 @@ local world = {
 
 return function(script, keys, arguments)
   world.KEYS, world.ARGV = keys, arguments
-  setfenv(script, setmetatable(world, { __index = missing, __newindex = missing }))
+  setfenv(script, setmetatable({}, { __index = setmetatable(world, { __index = missing }), __newindex = read_only }))
   local is_done, result = pcall(script)
-  return is_done, result
+  return is_done, result, has_met_limit
 end

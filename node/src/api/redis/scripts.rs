@@ -35,6 +35,8 @@ type Sha1 = [u8; 20];
 pub struct Scripts {
     known: Arc<Mutex<Known>>,
     questions: Arc<Semaphore>,
+    /// One script is compiled at a time.
+    compiler: Arc<Semaphore>,
 }
 
 #[derive(Debug, Default)]
@@ -45,7 +47,8 @@ struct Known {
 
 impl Default for Scripts {
     fn default() -> Scripts {
-        Scripts { known: Arc::default(), questions: Arc::new(Semaphore::new(QUESTIONS_MAX)) }
+        let [questions, compiler] = [QUESTIONS_MAX, 1].map(|permits| Arc::new(Semaphore::new(permits)));
+        Scripts { known: Arc::default(), questions, compiler }
     }
 }
 
@@ -69,14 +72,18 @@ impl Scripts {
     pub(super) async fn text(&self, identity: &Identity, command: &str, words: &[Bytes]) -> Result<Bytes, Frame> {
         let first = words.first().ok_or_else(Frame::syntax_error)?;
         if command == "EVAL" {
-            return self.load(first).map(|_| first.clone());
+            return self.load(first).await.map(|_| first.clone());
         }
         self.find(identity, first).await.ok_or(Frame::Error("NOSCRIPT No matching script.".into()))
     }
 
-    /// `SCRIPT LOAD`.
-    pub(super) fn load(&self, text: &Bytes) -> Result<Frame, Frame> {
-        lua::check(text)?;
+    /// `SCRIPT LOAD`. Some texts take long to compile, so that is done beside the thread of the sockets.
+    pub(super) async fn load(&self, text: &Bytes) -> Result<Frame, Frame> {
+        if self.get(sha1(text)).is_none() {
+            let (turn, text) = (Arc::clone(&self.compiler).acquire_owned().await, text.clone());
+            let check = move || lua::check(&text).map(|()| drop(turn));
+            tokio::task::spawn_blocking(check).await.map_err(Frame::error)??;
+        }
         Ok(Frame::Bulk(hex(self.keep(text.clone())).into()))
     }
 

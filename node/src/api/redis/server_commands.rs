@@ -209,7 +209,7 @@ impl Session {
             }
             ("CONFIG", b"GET", [_, ..]) => self.settings(words),
             ("FUNCTION", b"FLUSH", _) => check_flush_mode(words).map(|()| Frame::OK),
-            ("SCRIPT", b"LOAD", [text]) => scripts.load(text),
+            ("SCRIPT", b"LOAD", [text]) => scripts.load(text).await,
             ("SCRIPT", b"EXISTS", [_, ..]) => scripts.exist(identity, words).await,
             ("SCRIPT", b"FLUSH", _) => {
                 check_flush_mode(words)?;

@@ -9,12 +9,12 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use driftkv_core::redis::{Allowance, Call, Combine, Command, Database, Frame, Script, Step, integer};
 
-use super::RedisApi;
 use super::block::{Block, Watched};
 use super::parser::Limits;
 use super::server_commands::ServerCommand;
 use super::store::{CALL, Store};
 use super::writer::Protocol;
+use super::{RedisApi, lua};
 use crate::connections::ConnectInfo;
 use crate::security::{AuthContext, PortKind};
 
@@ -111,6 +111,10 @@ impl Session {
         command.needs.map_or(Ok(()), |allowance| self.require(allowance, command.name))?;
         if command.name.starts_with("EVAL") && key_count(rest).is_ok() {
             self.key_of_script(rest)?;
+        }
+        // A limit must be met here, or the other commands of a block would run without this one.
+        if let ("EVAL", [text, ..]) = (command.name, rest) {
+            lua::check_limits(text).map_err(Frame::error)?;
         }
         if command.needs == Some(Allowance::Scripts) {
             self.store()?.check_write()?;

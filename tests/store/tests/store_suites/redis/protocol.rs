@@ -125,6 +125,8 @@ async fn a_script_is_found_at_every_node_and_writes_nothing_beyond_its_budget() 
         let reply = first.call(&["EVAL", script, "1", "n"]).await.to_string();
         assert!(reply.contains(wanted), "{script}: {reply}");
     }
+    expect(&mut first, &[("MULTI", "OK"), ("DEL n", "QUEUED")]).await;
+    expect(&mut first, &[("EVAL #!lua 1 n", "ERR a script with #!*"), ("EXEC", "EXECABORT*")]).await;
     expect(&mut first, &[("MGET n other", "[5, nil]"), ("SCRIPT FLUSH", "OK")]).await;
     assert!(second.call(&["EVALSHA", &sha1, "1", "n", "5"]).await.to_string().starts_with("NOSCRIPT"));
 }

@@ -1,6 +1,6 @@
 //! Without a leader, replies are exact while nothing fails, also during a rollout and a move.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
@@ -9,7 +9,7 @@ use driftkv_harness::resp::{Connection, Reply};
 use driftkv_proto::v1::EditLayoutRequest;
 use tokio::task::JoinSet;
 
-use super::{ask, connect, start};
+use super::{ask, connect, expect, start};
 
 const CONNECTIONS: usize = 64;
 const COUNTERS: usize = 8;
@@ -117,4 +117,45 @@ async fn increments_are_distinct_and_locks_and_deletes_have_one_winner_through_a
     let left = deletes.values().filter(|winners| **winners == 0).count();
     assert_eq!(connection.call(&[&["EXISTS"], &tickets[..]].concat()).await, Reply::Integer(left as i64));
     println!("{turns:?} increments, {} locks, {} deletes", locks.len(), deletes.len() - left);
+}
+
+#[tokio::test]
+async fn a_rename_takes_along_the_increments_that_arrive_meanwhile() {
+    let cluster = start(Shape::of(3)).await;
+    let (mut counter, mut collector) = (connect(&cluster, 0).await, connect(&cluster, 1).await);
+    let (is_counted, mut collected) = (AtomicBool::new(false), 0);
+    let count = async {
+        for _ in 0..100 {
+            assert!(matches!(counter.call(&["INCR", "hits"]).await, Reply::Integer(_)));
+        }
+        is_counted.store(true, Relaxed);
+    };
+    let collect = async {
+        let mut is_last = false;
+        while !is_last {
+            is_last = is_counted.load(Relaxed);
+            if ask(&mut collector, "RENAME hits batch").await == "OK" {
+                collected += ask(&mut collector, "GET batch").await.parse::<u32>().unwrap();
+            }
+        }
+    };
+    tokio::join!(count, collect);
+    assert_eq!(collected, 100);
+}
+
+#[tokio::test]
+async fn blocks_that_read_and_replace_a_key_each_find_another_value() {
+    let cluster = start(Shape::of(3)).await;
+    let swap = async |node| {
+        let (mut connection, mut found) = (connect(&cluster, node).await, Vec::new());
+        expect(&mut connection, &[("SELECT 1", "OK")]).await;
+        for turn in 0..30 {
+            let set = format!("SET k {node}-{turn}");
+            expect(&mut connection, &[("MULTI", "OK"), ("GET k", "QUEUED"), (&set, "QUEUED")]).await;
+            found.push(ask(&mut connection, "EXEC").await);
+        }
+        found
+    };
+    let found: [Vec<String>; 3] = tokio::join!(swap(0), swap(1), swap(2)).into();
+    assert_eq!(BTreeSet::from_iter(found.concat()).len(), 90, "{found:?}");
 }
