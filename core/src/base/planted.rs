@@ -370,6 +370,8 @@ pub enum Bug {
     WatchedKeyIgnored,
     /// A leader does not write a retry that changes nothing, so its first attempt can still run (Redis keys).
     UnchangedRetryIsNotWritten,
+    /// A stopping node does not tell the members that join meanwhile (Redis keys).
+    StopForgetsNewcomers,
 }
 
 #[cfg(feature = "planted")]

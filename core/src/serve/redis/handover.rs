@@ -124,6 +124,13 @@ impl Handover {
     /// Asks the members that have not answered, or ends the round.
     pub(crate) fn tick(&mut self, shared: &mut Shared) {
         let Some(round) = &mut self.round else { return };
+        // A member that has joined since must learn of the stop too, or its forward could be under way at the end.
+        if let Some(newer) = shared.layout.as_ref().filter(|it| shared.is_stopping && it.version > round.version)
+            && !planted(Bug::StopForgetsNewcomers)
+        {
+            (round.version, self.has_waited) = (newer.version, false);
+            round.awaited.extend(shared.other_members());
+        }
         round.awaited.retain(|member| match shared.peers.level(*member) {
             Some(level) => level >= LEVEL && shared.peers.is_answering(*member, shared.now()),
             None => !self.has_waited,

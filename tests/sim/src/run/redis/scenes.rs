@@ -4,7 +4,8 @@
 
 use bytes::Bytes;
 use driftkv_core::effect::{Failure, Put, Reply};
-use driftkv_core::message::Message;
+use driftkv_core::layout::Order;
+use driftkv_core::message::{Handover, Message};
 use driftkv_core::redis::{Frame, Outcome, Snapshot, Transaction};
 
 use crate::invariants::Invariant::{self, ChangesStay, ExpiriesAreKept, LastWriteWins, RemovedForGood};
@@ -12,7 +13,7 @@ use crate::invariants::redis::model::transaction;
 use crate::run::maps::scenes::{Scene, scenes};
 use crate::run::maps::stage::{REAP_AFTER_MS, Set, Stage};
 use crate::world::network::Cut;
-use crate::world::{PARTITIONS, index};
+use crate::world::{PARTITIONS, index, member};
 
 scenes! {
     a_touch_does_not_undo_a_logout: Three,
@@ -33,6 +34,7 @@ scenes! {
     a_repeated_delete_meets_only_one_disk: Three,
     only_a_fallback_hears_a_read: Four,
     a_first_owner_stops_during_an_increment: Three,
+    a_member_joins_while_a_first_owner_stops: Three,
     a_silent_cut_hides_the_first_owner_of_an_idle_key: Four,
     a_busy_limiter_goes_through_rollouts: Usual,
     a_leader_runs_out_of_time_after_its_write: Led,
@@ -206,6 +208,23 @@ fn a_first_owner_stops_during_an_increment(stage: &mut Stage) {
     stage.expect(Invariant::RepliesAreExact, is_exact, "the next owner counts on from the last increment");
     stage.world.stop(row[0]);
     stage.world.start(row[0]);
+}
+
+/// The stop takes long, and a forward to that node would be under way when it ends.
+fn a_member_joins_while_a_first_owner_stops(stage: &mut Stage) {
+    let (row, newcomer) = (row(stage), stage.world.add_machine());
+    stage.wait(100);
+    stage.world.lose(row[0], |message| matches!(message, Message::Handover(Handover::Done { .. })));
+    stage.world.lose(row[0], |message| matches!(message, Message::Forward { .. }));
+    stage.world.begin_stop(row[0]);
+    stage.wait(10);
+    stage.world.propose(row[1], Order { newcomers: vec![member(newcomer)], ..Order::default() });
+    stage.wait_until("the newcomer serves", |stage| stage.world.is_serving(newcomer));
+    stage.wait(30);
+    run(stage, newcomer, "INCRBY 1");
+    stage.world.stop(row[0]);
+    stage.world.start(row[0]);
+    stage.heal();
 }
 
 /// No request has run into the cut, so only the failure detector knows of it.
