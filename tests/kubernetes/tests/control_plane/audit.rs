@@ -20,8 +20,6 @@ pub struct Write {
     pub is_done: bool,
     /// The verb and the URI.
     pub what: String,
-    /// The name of the object.
-    pub name: String,
 }
 
 impl Write {
@@ -44,6 +42,5 @@ fn write(event: Value) -> Write {
     let time = |field: &str| word(field).parse::<Timestamp>().expect("a time").into();
     let what = format!("{} {}", word("verb"), word("requestURI"));
     let is_done = event["responseStatus"]["code"].as_u64().is_some_and(|code| code < 400);
-    let name = event["objectRef"]["name"].as_str().unwrap_or_default().to_owned();
-    Write { began: time("requestReceivedTimestamp"), ended: time("stageTimestamp"), is_done, what, name }
+    Write { began: time("requestReceivedTimestamp"), ended: time("stageTimestamp"), is_done, what }
 }

@@ -23,8 +23,6 @@ use crate::plane::{OPERATORS, Plane};
 
 const NAMESPACE: &str = "succession";
 const LEASE: &str = "succession";
-/// The lease, and the clusters that exist when its holder stands still. Their objects' names begin with theirs.
-const OLDER: [&str; 3] = [LEASE, "before", "killed"];
 /// How long a silent holder keeps the lease, and how long a takeover should take.
 const EXPIRY: Duration = Duration::from_secs(15);
 const WANTED: Duration = Duration::from_secs(20);
@@ -120,6 +118,17 @@ impl Stage<'_> {
         self.until(&format!("{} takes part", operator.name), has_said).await;
     }
 
+    /// Waits until `operator` has just renewed its lease, and has written nothing else since the renewal before.
+    /// No lease stops a write that is under way when its process stands still.
+    async fn is_at_rest(&self, operator: &Operator) {
+        let since = SystemTime::now();
+        self.until(&format!("{} is at rest", operator.name), async || {
+            let writes = audit::writes(&self.plane.audit_log(), operator.name);
+            matches!(&writes[..], [.., before, last] if before.is_lease() && last.is_lease() && last.began > since)
+        })
+        .await;
+    }
+
     async fn until(&self, what: &str, mut look: impl AsyncFnMut() -> bool) {
         let since = Instant::now();
         while !look().await {
@@ -166,6 +175,7 @@ impl Stage<'_> {
     /// The old holder wakes up while the next one stands still, and finds work to do. It must not
     /// do it.
     async fn stand_still(&self, mut old: Operator, next: &Operator) -> Duration {
+        self.is_at_rest(&old).await;
         let at = SystemTime::now();
         old.signal(Signal::STOP);
         let taken = self.takes_over(next).await;
@@ -180,7 +190,7 @@ impl Stage<'_> {
         assert!(!is_made, "{} acted after {} had taken the lease", old.name, next.name);
         assert!(woken >= at + EXPIRY, "it slept for {:?}", woken.duration_since(at));
         self.until("the next looks after it", async || self.has_set("tempting").await).await;
-        self.began_nothing_since(&old, taken, "tempting");
+        self.wrote_nothing_since(&old, taken);
         taken.duration_since(at).expect("it takes its time")
     }
 
@@ -196,7 +206,8 @@ impl Stage<'_> {
         let taken = self.takes_over(next).await;
         assert!(ended < taken, "{} was still running when {} took the lease", old.name, next.name);
         self.until("the next looks after it", async || self.has_set("unseen").await).await;
-        self.began_nothing_since(&old, taken, "unseen");
+        // After the cut, none of its requests can arrive.
+        self.wrote_nothing_since(&old, at + LOOK);
         taken.duration_since(at).expect("it takes its time")
     }
 
@@ -214,22 +225,14 @@ impl Stage<'_> {
         took
     }
 
-    /// Checks that `operator` began no write after `since`, when it had lost the lease and `cluster` was new.
-    ///
-    /// No lease stops a write that was under way when the process stood still. The lease and each older cluster
-    /// have at most one of those, and that of the lease must be refused.
+    /// Checks that `operator` sent no write after `since`, not even one for the lease or one that
+    /// was refused.
     ///
     /// Order: call this when the log has a later request of another operator.
-    fn began_nothing_since(&self, operator: &Operator, since: SystemTime, cluster: &str) {
+    fn wrote_nothing_since(&self, operator: &Operator, since: SystemTime) {
         let mut late = audit::writes(&self.plane.audit_log(), operator.name);
         late.retain(|write| write.began > since);
-        let count = |name: &str| late.iter().filter(|write| write.name.starts_with(name)).count();
-        let is_under_way = |write: &audit::Write| match write.is_lease() {
-            true => !write.is_done,
-            false => !write.name.starts_with(cluster),
-        };
-        let is_fine = late.iter().all(is_under_way) && OLDER.iter().all(|name| count(name) <= 1);
-        assert!(is_fine, "{} wrote out of its turn: {late:?}", operator.name);
+        assert!(late.is_empty(), "{} wrote out of its turn: {late:?}", operator.name);
     }
 }
 
