@@ -94,7 +94,7 @@ impl Store<'_> {
     }
 
     /// Order: the target is written first, so that a failure leaves both keys and never neither. It is written again if
-    /// the source has changed meanwhile, or those writes would be lost.
+    /// the source has changed meanwhile. If that last step fails, those changes are lost, and the outcome is unknown.
     pub(super) async fn rename(&self, source: &Bytes, target: &Bytes) -> Result<Frame, Frame> {
         self.check_write()?;
         let value = self.read(source).await?.value.ok_or_else(|| Frame::error("no such key"))?;

@@ -24,7 +24,7 @@ const INSTRUCTIONS_UNCHECKED: u32 = 4;
 /// What Lua says when it gets no more memory.
 const NO_MEMORY: &str = "not enough memory";
 
-/// Refuses a script that Redis would compile.
+/// Refuses a script that is too long or begins with `#!`. Redis accepts both, so the error names our limit.
 pub(super) fn check_limits(text: &[u8]) -> Result<(), String> {
     if text.len() > TEXT_BYTES_MAX || text.starts_with(b"#!") {
         return Err(format!("a script with #! or more than {TEXT_BYTES_MAX} bytes is beyond the limit of driftkv"));
