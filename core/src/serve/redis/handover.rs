@@ -101,7 +101,7 @@ impl Handover {
 
     /// Tells the members that this node takes no more transactions.
     pub(crate) fn begin_stop(&mut self, shared: &mut Shared) {
-        if shared.settings.serves_redis && shared.leader().is_none() && shared.not_ready().is_none() {
+        if must_announce_stop(shared) {
             self.has_waited = true;
             self.begin_round(shared);
         }
@@ -123,8 +123,15 @@ impl Handover {
 
     /// Asks the members that have not answered, or ends the round.
     pub(crate) fn tick(&mut self, shared: &mut Shared) {
-        let Some(round) = &mut self.round else { return };
         // A member that has joined since must learn of the stop too, or its forward could be under way at the end.
+        let Some(round) = &mut self.round else {
+            let is_outdated = self.settled < Some(shared.outbox.layout_version);
+            if is_outdated && must_announce_stop(shared) && !planted(Bug::StopForgetsNewcomers) {
+                self.has_waited = false;
+                self.begin_round(shared);
+            }
+            return;
+        };
         if let Some(newer) = shared.layout.as_ref().filter(|it| shared.is_stopping && it.version > round.version)
             && !planted(Bug::StopForgetsNewcomers)
         {
@@ -191,4 +198,9 @@ impl Handover {
     pub(crate) fn wake(&self) -> Option<Time> {
         self.round.as_ref().map(|round| round.ask_at)
     }
+}
+
+/// Whether this node stops while others may send it transactions.
+fn must_announce_stop(shared: &Shared) -> bool {
+    shared.is_stopping && shared.settings.serves_redis && shared.leader().is_none() && shared.not_ready().is_none()
 }

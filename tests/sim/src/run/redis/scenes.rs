@@ -35,6 +35,7 @@ scenes! {
     only_a_fallback_hears_a_read: Four,
     a_first_owner_stops_during_an_increment: Three,
     a_member_joins_while_a_first_owner_stops: Three,
+    a_member_joins_after_a_first_owner_has_announced_its_stop: Three,
     a_silent_cut_hides_the_first_owner_of_an_idle_key: Four,
     a_busy_limiter_goes_through_rollouts: Usual,
     a_leader_runs_out_of_time_after_its_write: Led,
@@ -210,11 +211,21 @@ fn a_first_owner_stops_during_an_increment(stage: &mut Stage) {
     stage.world.start(row[0]);
 }
 
-/// The stop takes long, and a forward to that node would be under way when it ends.
 fn a_member_joins_while_a_first_owner_stops(stage: &mut Stage) {
+    join_during_a_stop(stage, false);
+}
+
+fn a_member_joins_after_a_first_owner_has_announced_its_stop(stage: &mut Stage) {
+    join_during_a_stop(stage, true);
+}
+
+/// The stop takes long, and a forward to that node would be under way when it ends.
+fn join_during_a_stop(stage: &mut Stage, is_answered: bool) {
     let (row, newcomer) = (row(stage), stage.world.add_machine());
     stage.wait(100);
-    stage.world.lose(row[0], |message| matches!(message, Message::Handover(Handover::Done { .. })));
+    if !is_answered {
+        stage.world.lose(row[0], |message| matches!(message, Message::Handover(Handover::Done { .. })));
+    }
     stage.world.lose(row[0], |message| matches!(message, Message::Forward { .. }));
     stage.world.begin_stop(row[0]);
     stage.wait(10);
