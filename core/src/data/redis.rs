@@ -62,7 +62,8 @@ pub struct Snapshot {
     pub value: Option<Value>,
     /// The wall clock by which it has not expired.
     pub wall_ms: u64,
-    /// Under a leader, this changes with each write. `WATCH` compares it.
+    /// This changes with each write. `WATCH` and `RENAME` compare it. Without a leader it stands for the items that
+    /// show, so reaping can change it too, and all missing keys have the same.
     pub version: u128,
 }
 
@@ -84,7 +85,8 @@ pub fn read(state: &State, is_leader_mode: bool, wall_ms: u64) -> Snapshot {
     if is_leader_mode {
         return whole::read(state, wall_ms);
     }
-    Snapshot { value: View::of(state, wall_ms).value, wall_ms, version: 0 }
+    let view = View::of(state, wall_ms);
+    Snapshot { version: view.version(), value: view.value, wall_ms }
 }
 
 impl Type {
@@ -127,12 +129,6 @@ impl Value {
     /// The bytes of its names and fields.
     pub fn size(&self) -> usize {
         self.fields.iter().map(|(name, value)| name.len() + value.len()).sum()
-    }
-
-    /// The value that a [`Step::Take`] has found, from its reply.
-    pub fn taken(reply: Frame) -> Option<Value> {
-        let Frame::Bulk(encoded) = reply else { return None };
-        Value::read(&mut Reader::new(encoded)).ok()?
     }
 
     fn write(value: Option<&Value>, out: &mut BytesMut) {

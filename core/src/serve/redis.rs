@@ -20,7 +20,7 @@ use crate::data::applied::value_hash;
 use crate::data::causality::{Actor, Payload, State};
 use crate::data::map::{ProvisionalClock, whole as whole_map};
 use crate::data::record::Record;
-use crate::data::redis::{Context, Outcome, Ran, Transaction, whole};
+use crate::data::redis::{Context, Outcome, Ran, Transaction, read, whole};
 use crate::placement::chain::LEVEL;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Put, Reply};
@@ -53,17 +53,13 @@ pub(super) fn reply(outcome: Outcome) -> Reply {
 pub(super) fn write(replica: &mut Replica, put: &Put, local: Local) -> Result<Written, Failure> {
     let (key, before) = (&put.key, &local.record.state);
     let transaction = transaction_of(put)?;
-    if transaction.watched.is_some() {
-        return Err(Failure::InvalidArgument("only a leader knows whether a watched key has changed".to_owned()));
+    if transaction.watched.is_some_and(|version| version != read(before, false, replica.shared.wall_ms()).version) {
+        return Ok(unchanged(before, Outcome::Aborted));
     }
     let actor = replica.minting.actor_for(key, &local.record, false);
     let Ran { replies, state, .. } = run(replica, put, &transaction, (before, before), actor)?;
     let outcome = Outcome::Ran(replies);
-    let Some(state) = state else {
-        let is_skipped = before.is_empty() || planted(Bug::UnchangedIsNotReplicated);
-        let copy = (!is_skipped).then(|| (before.clone(), before.encode()));
-        return Ok(Written { copy, outcome: Some(outcome) });
-    };
+    let Some(state) = state else { return Ok(unchanged(before, outcome)) };
     if local.record.own_epoch != Some(actor.epoch) {
         replica.shared.outbox.observe(Event::FreshEpoch);
     }
@@ -72,6 +68,11 @@ pub(super) fn write(replica: &mut Replica, put: &Put, local: Local) -> Result<Wr
     replica.covered.remember(replica.store, key, before.dots(), &record.state);
     let encoded = replica.save(key, local.hash, &record).state;
     Ok(Written { copy: Some((record.state, encoded)), outcome: Some(outcome) })
+}
+
+fn unchanged(state: &State, outcome: Outcome) -> Written {
+    let is_skipped = state.is_empty() || planted(Bug::UnchangedIsNotReplicated);
+    Written { copy: (!is_skipped).then(|| (state.clone(), state.encode())), outcome: Some(outcome) }
 }
 
 /// Runs the transaction in `put` on the winner of `held`. Returns what a leader writes over that, if anything.

@@ -26,6 +26,8 @@ pub(super) struct Draft {
     pub(super) has_written: bool,
     /// The limit that a command has met. Redis would have run it, so the others must not take effect without it.
     pub(super) interrupt: Option<Interrupt>,
+    /// The most steps that the patterns of its scans have taken.
+    pub(super) match_steps: usize,
     /// The size of `value`.
     bytes: usize,
 }
@@ -71,6 +73,7 @@ impl Draft {
             has_rivals,
             has_written: false,
             interrupt: None,
+            match_steps: 0,
             bytes,
         }
     }
@@ -124,7 +127,7 @@ impl Draft {
         next.put(kind, fields).inspect_err(|_| self.interrupt = next.interrupt.take())?;
         expires_ms.into_iter().for_each(|at_ms| next.expire(Some(at_ms)));
         let has_written = self.has_written || next.value.is_some();
-        *self = Draft { interrupt: self.interrupt.take(), has_written, ..next };
+        *self = Draft { interrupt: self.interrupt.take(), has_written, match_steps: self.match_steps, ..next };
         Ok(())
     }
 

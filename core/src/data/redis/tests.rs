@@ -169,7 +169,7 @@ proptest! {
         (at, byte) in (any::<Index>(), any::<u8>()),
     ) {
         let snapshot = read(&states[3], false, START_MS);
-        transaction.steps.extend([Step::Restore { value: snapshot.value.clone(), overwrites: true }, Step::Take]);
+        transaction.steps.push(Step::Restore { value: snapshot.value.clone(), overwrites: true });
         prop_assert_eq!(&Transaction::decode(transaction.encode()).unwrap(), &transaction);
         for outcome in [Outcome::Ran(write(&states[3], &transaction, 7, START_MS).replies), Outcome::Read(snapshot)] {
             let mut out = BytesMut::new();
@@ -179,6 +179,18 @@ proptest! {
         let mut bytes = transaction.encode().to_vec();
         *at.get_mut(&mut bytes) = byte;
         Transaction::decode(bytes.into()).into_iter().for_each(|forged| drop(try_write(&states[3], &forged, 7, START_MS)));
+    }
+
+    #[test]
+    fn a_version_stands_for_one_value_and_changes_when_that_is_written_again(states in states()) {
+        let first = read(&states[3], false, START_MS);
+        for other in states.iter().map(|state| read(state, false, START_MS)) {
+            prop_assert!(other.version != first.version || other.value == first.value);
+        }
+        let again = Transaction::of(Step::Restore { value: first.value.clone(), overwrites: true });
+        if let Some(state) = write(&states[3], &again, 7, START_MS).state {
+            prop_assert_eq!(read(&state, false, START_MS).version == first.version, first.value.is_none());
+        }
     }
 
     #[test]
@@ -225,6 +237,18 @@ fn a_limit_of_ours_undoes_the_whole_transaction() {
     let steps = ["DEL k", "INCRBY k 9007199254740993", "SET k 1"].map(step).into();
     let ran = try_write(&State::default(), &Transaction { steps, watched: None }, 1, START_MS);
     assert!(matches!(ran, Err(Interrupt::Limit(why)) if why.contains("2^53")));
+}
+
+#[test]
+fn the_scans_of_a_transaction_share_one_budget() {
+    let (add, scan) = (format!("SADD k {}", "a".repeat(3_000)), format!("SSCAN k 0 MATCH *{}b", "a".repeat(1_000)));
+    let run = |lines: &[&str]| {
+        let transaction = Transaction { steps: lines.iter().copied().map(step).collect(), watched: None };
+        try_write(&State::default(), &transaction, 1, START_MS)
+    };
+    assert!(run(&[&add, &scan]).is_ok());
+    let twice = run(&[&add, &scan, "SET k 1", "DEL k", &add, &scan]);
+    assert!(matches!(twice, Err(Interrupt::Limit(why)) if why.contains("matching")));
 }
 
 #[test]

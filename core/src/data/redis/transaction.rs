@@ -33,7 +33,7 @@ const VERSION: u8 = 1;
 pub struct Transaction {
     /// In their order.
     pub steps: Vec<Step>,
-    /// The version that the key must still have. Only a leader knows versions.
+    /// The version that the key must still have ([`Snapshot::version`]).
     pub watched: Option<u128>,
 }
 
@@ -51,8 +51,6 @@ pub enum Step {
         /// Otherwise a key that exists stays as it is.
         overwrites: bool,
     },
-    /// Deletes the key, and replies with the value that it had ([`Value::taken`]).
-    Take,
 }
 
 /// Where a transaction runs.
@@ -85,7 +83,7 @@ impl Step {
         match self {
             Step::Command(command, words) => command.needs_for(words),
             Step::Script(_) => Some(Allowance::Scripts),
-            Step::Restore { .. } | Step::Take => None,
+            Step::Restore { .. } => None,
         }
     }
 
@@ -98,7 +96,7 @@ impl Step {
     pub fn is_ordered(&self) -> bool {
         match self {
             Step::Command(command, words) => command.is_ordered(words),
-            Step::Script(_) | Step::Take => true,
+            Step::Script(_) => true,
             Step::Restore { overwrites, .. } => !overwrites,
         }
     }
@@ -111,7 +109,6 @@ impl Step {
                 Step::Command(_, words) => sum(words),
                 Step::Script(script) => script.text.len() + sum(&script.arguments),
                 Step::Restore { value, .. } => value.as_ref().map_or(0, Value::size),
-                Step::Take => 0,
             }
     }
 
@@ -120,7 +117,6 @@ impl Step {
             Step::Command(command, _) => command.may_grow(),
             Step::Script(_) => true,
             Step::Restore { value, .. } => value.is_some(),
-            Step::Take => false,
         }
     }
 
@@ -157,12 +153,6 @@ impl Step {
                 draft.limits = context.limits;
                 restored.map_or_else(|error| error, |()| true.into())
             }
-            Step::Take => {
-                let mut encoded = BytesMut::new();
-                Value::write(draft.value.as_ref(), &mut encoded);
-                draft.clear();
-                Frame::Bulk(encoded.freeze())
-            }
         }
     }
 
@@ -181,16 +171,13 @@ impl Step {
                 out.put_slice(&[2, u8::from(*overwrites)]);
                 Value::write(value.as_ref(), out);
             }
-            Step::Take => out.put_u8(3),
         }
     }
 
     fn read(r: &mut Reader) -> Result<Step, Malformed> {
         let kind = r.u8()?;
-        match kind {
-            2 => return Ok(Step::Restore { overwrites: r.flag()?, value: Value::read(r)? }),
-            3 => return Ok(Step::Take),
-            _ => {}
+        if kind == 2 {
+            return Ok(Step::Restore { overwrites: r.flag()?, value: Value::read(r)? });
         }
         let (first, key_count) = (r.bytes()?, r.u32()?);
         let words = (0..r.count(4)?).map(|_| r.bytes()).collect::<Result<_, _>>()?;
@@ -226,7 +213,7 @@ fn call_from_script(draft: &mut Draft, key: Option<&Bytes>, mut words: Vec<Bytes
         Ok(call) => {
             let run = |(_, step): &(Bytes, Step)| match step {
                 Step::Command(command, words) => command.run(draft, words),
-                Step::Script(_) | Step::Restore { .. } | Step::Take => Frame::syntax_error(),
+                Step::Script(_) | Step::Restore { .. } => Frame::syntax_error(),
             };
             call.combine.reply(call.steps.iter().map(run).collect())
         }
@@ -244,11 +231,17 @@ impl Transaction {
         self.steps.iter().any(Step::is_write)
     }
 
+    /// Whether a plain `SET` follows a read. The two do what `GETSET` does.
+    pub fn replaces_what_it_reads(&self) -> bool {
+        let mut from_first_read = self.steps.iter().skip_while(|step| step.is_write());
+        from_first_read.any(|step| step.is_write() && !step.is_ordered())
+    }
+
     /// Its form as the value of a put.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(32 + self.steps.iter().map(Step::size).sum::<usize>());
         // A read beside a write shows what that write replaces, as a condition does.
-        let is_ordered = self.steps.iter().any(|step| step.is_ordered() || !step.is_write());
+        let is_ordered = self.watched.is_some() || self.steps.iter().any(|step| step.is_ordered() || !step.is_write());
         let grows = self.steps.iter().any(Step::may_grow);
         out.put_slice(&[VERSION, grows.into(), is_ordered.into(), self.watched.is_some().into()]);
         self.watched.into_iter().for_each(|version| out.put_u128(version));

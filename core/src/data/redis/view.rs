@@ -10,10 +10,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use twox_hash::XxHash3_64;
 
 use super::{Type, Value, integer};
 use crate::base::planted::{Bug, planted};
-use crate::data::causality::{Dot, Expiry, Item, Kind, Part, Payload, State};
+use crate::data::causality::{Dot, Expiry, Item, Kind, Part, Payload, State, put_actor};
 use crate::data::map::{Baselines, expiry, items};
 
 /// One life of a key. `SET` begins one, and so does any write that finds no key.
@@ -99,6 +100,18 @@ impl View {
         let expires_ms = view.current.and_then(|current| expiry(view.expiry_of(current).until_ms));
         view.value = Some(Value { kind, fields, expires_ms });
         view
+    }
+
+    /// A hash of the dots that show and of the deadline. Writing the same value again gives another one.
+    pub(super) fn version(&self) -> u128 {
+        let Some(value) = &self.value else { return 0 };
+        let mut bytes = BytesMut::with_capacity(8 + 32 * self.shown.len());
+        bytes.put_u64(value.expires_ms.unwrap_or(u64::MAX));
+        for dot in self.shown.keys() {
+            put_actor(&mut bytes, dot.actor);
+            bytes.put_u64(dot.counter);
+        }
+        XxHash3_64::oneshot(&bytes).into()
     }
 
     pub(super) fn expiry_of(&self, generation: Generation) -> Expiry {

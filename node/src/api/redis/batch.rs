@@ -107,6 +107,10 @@ impl Batch {
         self.by_key.len()
     }
 
+    pub(super) fn replaces_what_it_reads(&self) -> bool {
+        self.transactions.iter().any(|(_, transaction)| transaction.replaces_what_it_reads())
+    }
+
     /// Runs the commands and empties the batch. Returns their replies, with the memory that is reserved for them.
     /// Only commands with keys need the `store`.
     pub(super) async fn run(&mut self, store: Option<Store<'_>>) -> (Vec<Frame>, Vec<ReplyReservation>) {

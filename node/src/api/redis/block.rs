@@ -117,10 +117,13 @@ impl Session {
                 return Err(abort("it has another key than the watched one, which is beyond the limit of driftkv"));
             }
         }
-        if batch.key_count() > 1
-            && let Err(Frame::Error(why)) = self.require(Allowance::ManyKeys, "a transaction of several keys")
-        {
-            return Err(abort(&String::from_utf8_lossy(why.strip_prefix(b"ERR ").unwrap_or(&why))));
+        for (is_needed, allowance, what) in [
+            (batch.key_count() > 1, Allowance::ManyKeys, "a transaction of several keys"),
+            (batch.replaces_what_it_reads(), Allowance::Conditions, "a transaction that reads a key and then sets it"),
+        ] {
+            if is_needed && let Err(Frame::Error(why)) = self.require(allowance, what) {
+                return Err(abort(&String::from_utf8_lossy(why.strip_prefix(b"ERR ").unwrap_or(&why))));
+            }
         }
         Ok(batch.run_block(self.store().ok()).await)
     }

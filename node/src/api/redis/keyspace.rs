@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use driftkv_core::effect::{Filter, List, Shown};
 use driftkv_core::id::Key;
-use driftkv_core::redis::{Frame, Pattern, ScanOptions, Step, Transaction, Value};
+use driftkv_core::redis::{Frame, Pattern, ScanOptions, Snapshot, Step, Transaction, Value};
 use futures_util::{StreamExt, TryStreamExt};
 
 use super::store::{Fault, Store};
@@ -24,6 +24,8 @@ const TYPES: [&str; 6] = ["string", "hash", "set", "list", "zset", "stream"];
 const KEYS_MAX: usize = 100_000;
 /// How many keys are deleted at a time.
 const DELETES_MAX: usize = 64;
+/// How often `RENAME` tries to delete a source that others write.
+const RENAME_ATTEMPTS_MAX: usize = 16;
 
 /// A listing that is under way.
 struct Walk<'a> {
@@ -84,8 +86,7 @@ impl Store<'_> {
     }
 
     pub(super) async fn delete_all(&self) -> Result<(), Fault> {
-        let (mut walk, delete) =
-            (self.walk(0, None, false), Transaction::of(Step::Restore { value: None, overwrites: true }));
+        let (mut walk, delete) = (self.walk(0, None, false), restore(None));
         while let Some(listed) = walk.step().await? {
             let deletes: Vec<_> = listed.iter().map(|(key, _)| self.write(key.key(), &delete)).collect();
             futures_util::stream::iter(deletes).buffer_unordered(DELETES_MAX).try_collect::<Vec<_>>().await?;
@@ -93,21 +94,45 @@ impl Store<'_> {
         Ok(())
     }
 
-    /// Order: the target is written first, so that a failure leaves both keys and never neither. It is written again if
-    /// the source has changed meanwhile. If that last step fails, those changes are lost, and the outcome is unknown.
+    /// Copies the source, and then deletes it unless it has changed. If it has, the copy is made again unless the target
+    /// has changed too. So whatever fails or interferes, each write stays in one of the keys.
     pub(super) async fn rename(&self, source: &Bytes, target: &Bytes) -> Result<Frame, Frame> {
         self.check_write()?;
-        let value = self.read(source).await?.value.ok_or_else(|| Frame::error("no such key"))?;
-        if source == target {
-            return Ok(Frame::OK);
+        let found = self.read(source).await?;
+        if found.value.is_none() {
+            return Err(Frame::error("no such key"));
         }
-        let restore = |value| Transaction::of(Step::Restore { value: Some(value), overwrites: true });
-        self.write(target, &restore(value.clone())).await?;
-        let mut taken = self.write(source, &Transaction::of(Step::Take)).await.map_err(Fault::with_unknown_outcome)?;
-        if let Some(newer) = taken.pop().and_then(Value::taken).filter(|taken| *taken != value) {
-            self.write(target, &restore(newer)).await.map_err(Fault::with_unknown_outcome)?;
+        if source != target {
+            self.write(target, &restore(found.value.clone())).await?;
+            self.finish_rename(source, target, found).await.map_err(Fault::with_unknown_outcome)?;
         }
         Ok(Frame::OK)
+    }
+
+    async fn finish_rename(&self, source: &Bytes, target: &Bytes, mut copied: Snapshot) -> Result<(), Fault> {
+        for _ in 0..RENAME_ATTEMPTS_MAX {
+            if self.replace(source, copied.version, None).await? {
+                return Ok(());
+            }
+            let (copy, newer) = (self.read(target).await?, self.read(source).await?);
+            if newer.value.is_none() {
+                let has_expired = copied.value.and_then(|it| it.expires_ms).is_some_and(|at_ms| at_ms <= newer.wall_ms);
+                return if has_expired { Ok(()) } else { Err(Fault::disturbed_rename()) };
+            }
+            if copy.value != copied.value || !self.replace(target, copy.version, newer.value.clone()).await? {
+                break;
+            }
+            copied = newer;
+        }
+        Err(Fault::disturbed_rename())
+    }
+
+    /// Gives `key` this value if it still has this version, and returns whether it had.
+    async fn replace(&self, key: &Bytes, version: u128, value: Option<Value>) -> Result<bool, Fault> {
+        match self.write(key, &Transaction { watched: Some(version), ..restore(value) }).await {
+            Err(Fault::Aborted) => Ok(false),
+            written => written.map(|_| true),
+        }
     }
 
     fn walk(&self, cursor: u64, pattern: Option<&Pattern>, with_values: bool) -> Walk<'_> {
@@ -148,6 +173,10 @@ impl Walk<'_> {
         let after_last = after_last.filter(|cursor| *cursor <= cursor_at(position));
         is_between_partitions.then(|| cursor_at(position)).or(after_last).filter(|cursor| *cursor > 0)
     }
+}
+
+fn restore(value: Option<Value>) -> Transaction {
+    Transaction::of(Step::Restore { value, overwrites: true })
 }
 
 fn cursor_at(position: u128) -> u64 {

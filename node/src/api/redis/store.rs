@@ -200,6 +200,12 @@ impl Fault {
         Fault::Failed { kind: "ERR", why, may_be_applied: false }
     }
 
+    pub(super) fn disturbed_rename() -> Fault {
+        let why = "other clients kept writing these keys, which is beyond the limit of driftkv for RENAME. \
+            The target was written, and this command has not deleted the source";
+        Fault::Failed { kind: "ERR", why: why.to_owned(), may_be_applied: true }
+    }
+
     fn wrong_reply() -> Fault {
         let why = "the reply does not fit the request; this is a bug in driftkv".to_owned();
         Fault::Failed { kind: "ERR", why, may_be_applied: true }

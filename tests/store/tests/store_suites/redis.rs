@@ -3,6 +3,7 @@
 
 mod protocol;
 mod races;
+mod rename;
 mod storage;
 
 use driftkv_harness::cluster::{Cluster, Shape};

@@ -8,7 +8,7 @@ use super::{first, number};
 use crate::data::redis::draft::Draft;
 use crate::data::redis::{Frame, ScanOptions, Type};
 
-/// The most steps that the pattern of one scan may take, because the node does nothing else meanwhile.
+/// The most steps that the patterns of one transaction may take, because the node does nothing else meanwhile.
 const MATCH_STEPS_MAX: usize = 4 << 20;
 
 fn kind_of(command: &str) -> Type {
@@ -91,11 +91,12 @@ pub(super) fn scan(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<
         return Err(Frame::syntax_error());
     }
     let steps = options.pattern.iter().flat_map(|pattern| fields.keys().map(|name| pattern.cost(name.len())));
-    if steps.sum::<usize>() > MATCH_STEPS_MAX {
+    draft.match_steps += steps.sum::<usize>();
+    if draft.match_steps > MATCH_STEPS_MAX {
         return Err(draft.exceed("matching these names is beyond the limit of driftkv; use a shorter pattern, or none"));
     }
     let width = if kind == Type::Hash && !options.omits_values { 2 } else { 1 };
-    let found = fields.iter().filter(|(name, _)| options.takes(name));
+    let found = draft.fields(kind)?.iter().filter(|(name, _)| options.takes(name));
     let found = bulks(found.flat_map(|(name, value)| [name, value].into_iter().take(width)));
     Ok(Frame::Array(vec![Frame::Bulk("0".into()), Frame::Array(found)]))
 }

@@ -120,35 +120,10 @@ async fn increments_are_distinct_and_locks_and_deletes_have_one_winner_through_a
 }
 
 #[tokio::test]
-async fn a_rename_takes_along_the_increments_that_arrive_meanwhile() {
-    let cluster = start(Shape::of(3)).await;
-    let (mut counter, mut collector) = (connect(&cluster, 0).await, connect(&cluster, 1).await);
-    let (is_counted, mut collected) = (AtomicBool::new(false), 0);
-    let count = async {
-        for _ in 0..100 {
-            assert!(matches!(counter.call(&["INCR", "hits"]).await, Reply::Integer(_)));
-        }
-        is_counted.store(true, Relaxed);
-    };
-    let collect = async {
-        let mut is_last = false;
-        while !is_last {
-            is_last = is_counted.load(Relaxed);
-            if ask(&mut collector, "RENAME hits batch").await == "OK" {
-                collected += ask(&mut collector, "GET batch").await.parse::<u32>().unwrap();
-            }
-        }
-    };
-    tokio::join!(count, collect);
-    assert_eq!(collected, 100);
-}
-
-#[tokio::test]
 async fn blocks_that_read_and_replace_a_key_each_find_another_value() {
     let cluster = start(Shape::of(3)).await;
     let swap = async |node| {
         let (mut connection, mut found) = (connect(&cluster, node).await, Vec::new());
-        expect(&mut connection, &[("SELECT 1", "OK")]).await;
         for turn in 0..30 {
             let set = format!("SET k {node}-{turn}");
             expect(&mut connection, &[("MULTI", "OK"), ("GET k", "QUEUED"), (&set, "QUEUED")]).await;
@@ -158,4 +133,11 @@ async fn blocks_that_read_and_replace_a_key_each_find_another_value() {
     };
     let found: [Vec<String>; 3] = tokio::join!(swap(0), swap(1), swap(2)).into();
     assert_eq!(BTreeSet::from_iter(found.concat()).len(), 90, "{found:?}");
+
+    // Without an allowance, a plain `SET` at another owner could be missed and still be replaced.
+    let mut plain = connect(&cluster, 0).await;
+    let refusal = "EXECABORT Transaction discarded because a transaction that reads a key and then sets it needs*";
+    expect(&mut plain, &[("SELECT 1", "OK"), ("MULTI", "OK"), ("GET k", "QUEUED"), ("SET k v", "QUEUED")]).await;
+    expect(&mut plain, &[("EXEC", refusal), ("MULTI", "OK"), ("SET k w", "QUEUED"), ("GET k", "QUEUED")]).await;
+    expect(&mut plain, &[("EXEC", "[OK, w]")]).await;
 }
