@@ -79,7 +79,7 @@ fn run(
     let arguments = strings(lua, script.arguments.iter(), budget)?;
     let (is_done, result, has_met_limit) = lua.scope(|scope| {
         let call = scope.create_function_mut(|lua, (words, count): (Table, usize)| {
-            to_lua(lua, words_of(&words, count)?.map_or_else(|error| error, &mut *call))
+            to_lua(lua, words_of(&words, count)?.map_or_else(|error| error, &mut *call), budget)
         })?;
         let sha1hex = lua.create_function(|_, text: LuaString| Ok(hex(sha1(&text.as_bytes()))))?;
         let sandbox: Function = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").call((call, sha1hex))?;
@@ -156,7 +156,8 @@ fn spend(left: &mut usize, bytes: usize) -> mlua::Result<()> {
 }
 
 /// A script sees replies as RESP2 has them.
-fn to_lua(lua: &Lua, reply: Frame) -> mlua::Result<Value> {
+fn to_lua(lua: &Lua, reply: Frame, budget: &Budget) -> mlua::Result<Value> {
+    budget.spend(0).map_err(mlua::Error::runtime)?;
     let field = |name, text: Bytes| lua.create_table_from([(name, lua.create_string(text)?)]).map(Value::Table);
     match reply {
         Frame::Nil | Frame::NilArray => Ok(Value::Boolean(false)),
@@ -166,7 +167,8 @@ fn to_lua(lua: &Lua, reply: Frame) -> mlua::Result<Value> {
         Frame::Bulk(bytes) | Frame::Verbatim(bytes) => lua.create_string(bytes).map(Value::String),
         Frame::Array(items) | Frame::Set(items) | Frame::Map(items) => {
             let table = lua.create_table()?;
-            items.into_iter().try_for_each(|item| table.raw_push(to_lua(lua, item)?)).map(|()| Value::Table(table))
+            items.into_iter().try_for_each(|item| table.raw_push(to_lua(lua, item, budget)?))?;
+            Ok(Value::Table(table))
         }
     }
 }
@@ -299,6 +301,7 @@ mod tests {
         let others = [
             "return ('a'):find('a')".to_owned(),
             "return string.gsub('a', 'a', 'b')".to_owned(),
+            "return redis.acl_check_cmd('get')".to_owned(),
             "x = 1".to_owned(),
             "KEYS = {}".to_owned(),
             "table.foreach({}, type)".to_owned(),

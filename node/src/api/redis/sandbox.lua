@@ -45,6 +45,7 @@ local redis = {
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
   REDIS_VERSION = "7.2.0", REDIS_VERSION_NUM = 0x070200,
   log = function() end,
+  acl_check_cmd = refuse,
   set_repl = refuse,
   setresp = function(version) if version ~= 2 then refuse() end end,
   replicate_commands = function() return true end,

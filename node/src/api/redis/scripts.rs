@@ -2,7 +2,8 @@
 //!
 //! A node asks its peers before it answers `NOSCRIPT`. A client behind one address loads a script and retries only
 //! once, each time on any of its connections.
-//! Invariant: memory is limited. The oldest scripts go first, and their clients load them again.
+//! Invariant: memory is limited. The scripts that only `EVAL` has brought go first, because their clients have the text
+//! at hand. Among equals the oldest goes.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -41,7 +42,8 @@ pub struct Scripts {
 
 #[derive(Debug, Default)]
 struct Known {
-    texts: HashMap<Sha1, Bytes>,
+    /// Each text, with whether a client has loaded it or asked for it by name.
+    texts: HashMap<Sha1, (Bytes, bool)>,
     oldest_first: VecDeque<Sha1>,
 }
 
@@ -72,19 +74,27 @@ impl Scripts {
     pub(super) async fn text(&self, identity: &Identity, command: &str, words: &[Bytes]) -> Result<Bytes, Frame> {
         let first = words.first().ok_or_else(Frame::syntax_error)?;
         if command == "EVAL" {
-            return self.load(first).await.map(|_| first.clone());
+            self.check(first).await?;
+            self.keep(first.clone(), false);
+            return Ok(first.clone());
         }
         self.find(identity, first).await.ok_or(Frame::Error("NOSCRIPT No matching script.".into()))
     }
 
-    /// `SCRIPT LOAD`. Some texts take long to compile, so that is done beside the thread of the sockets.
+    /// `SCRIPT LOAD`.
     pub(super) async fn load(&self, text: &Bytes) -> Result<Frame, Frame> {
+        self.check(text).await?;
+        Ok(Frame::Bulk(hex(self.keep(text.clone(), true)).into()))
+    }
+
+    /// Some texts take long to compile, so that is done beside the thread of the sockets.
+    async fn check(&self, text: &Bytes) -> Result<(), Frame> {
         if self.get(sha1(text)).is_none() {
             let (turn, text) = (Arc::clone(&self.compiler).acquire_owned().await, text.clone());
             let check = move || lua::check(&text).map(|()| drop(turn));
             tokio::task::spawn_blocking(check).await.map_err(Frame::error)??;
         }
-        Ok(Frame::Bulk(hex(self.keep(text.clone())).into()))
+        Ok(())
     }
 
     /// `SCRIPT EXISTS`.
@@ -108,7 +118,7 @@ impl Scripts {
             return Some(text);
         }
         let text = self.ask_peers(identity, Bytes::copy_from_slice(&wanted)).await?;
-        (text.len() <= lua::TEXT_BYTES_MAX && self.keep(text.clone()) == wanted).then_some(text)
+        (text.len() <= lua::TEXT_BYTES_MAX && self.keep(text.clone(), true) == wanted).then_some(text)
     }
 
     /// The first text that a peer has.
@@ -133,19 +143,22 @@ impl Scripts {
     }
 
     fn get(&self, sha1: Sha1) -> Option<Bytes> {
-        self.known().texts.get(&sha1).cloned()
+        self.known().texts.get(&sha1).map(|(text, _)| text.clone())
     }
 
-    fn keep(&self, text: Bytes) -> Sha1 {
+    fn keep(&self, text: Bytes, is_loaded: bool) -> Sha1 {
         let (name, mut known) = (sha1(&text), self.known());
-        if known.texts.insert(name, text).is_none() {
-            known.oldest_first.push_back(name);
+        let Known { texts, oldest_first } = &mut *known;
+        if let Some((_, was_loaded)) = texts.get_mut(&name) {
+            *was_loaded |= is_loaded;
+            return name;
         }
-        if known.oldest_first.len() > SCRIPTS_MAX
-            && let Some(oldest) = known.oldest_first.pop_front()
-        {
-            known.texts.remove(&oldest);
+        if texts.len() >= SCRIPTS_MAX {
+            let place = oldest_first.iter().position(|name| matches!(texts.get(name), Some((_, false))));
+            oldest_first.remove(place.unwrap_or(0)).and_then(|evicted| texts.remove(&evicted));
         }
+        texts.insert(name, (text, is_loaded));
+        oldest_first.push_back(name);
         name
     }
 
@@ -167,4 +180,21 @@ fn from_hex(name: &[u8]) -> Option<Sha1> {
     let (pairs, []) = name.as_chunks() else { return None };
     let bytes = pairs.iter().take(21).map(|[high, low]| Some((digit(*high)? * 16 + digit(*low)?) as u8));
     bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scripts_that_were_only_evaluated_make_room_before_loaded_ones() {
+        let scripts = Scripts::default();
+        let keep = |number: usize, is_loaded| scripts.keep(format!("return {number}").into(), is_loaded);
+        let [loaded, evaluated] = [keep(0, false), keep(1, false)];
+        keep(0, true);
+        (2..=SCRIPTS_MAX).for_each(|number| _ = keep(number, false));
+        assert!(scripts.get(loaded).is_some() && scripts.get(evaluated).is_none());
+        (2..=SCRIPTS_MAX + 1).for_each(|number| _ = keep(number, true));
+        assert_eq!((scripts.get(loaded), scripts.known().texts.len()), (None, SCRIPTS_MAX));
+    }
 }

@@ -25,7 +25,8 @@ thread_local! {
 
 /// What one script has used.
 pub(super) struct Budget {
-    began: Instant,
+    /// When it began, by the wall clock and by the processor's.
+    began: (Instant, Duration),
     transaction: (Instant, Duration),
     instructions: Cell<u32>,
     exceeded: Cell<Option<&'static str>>,
@@ -38,12 +39,11 @@ struct Pauses(HashMap<Bytes, Instant>);
 impl Budget {
     /// `None` if the user must pause.
     pub(super) fn begin(invocation: Invocation) -> Option<Budget> {
-        let began = Instant::now();
-        if invocation.is_first && PAUSES.with_borrow(|pauses| pauses.is_due(invocation.user, began)) {
+        let began = (Instant::now(), processor_time());
+        if invocation.is_first && PAUSES.with_borrow(|pauses| pauses.is_due(invocation.user, began.0)) {
             return None;
         }
-        let transaction =
-            TRANSACTION.get().filter(|_| !invocation.is_first).unwrap_or_else(|| (began, processor_time()));
+        let transaction = TRANSACTION.get().filter(|_| !invocation.is_first).unwrap_or(began);
         TRANSACTION.set(Some(transaction));
         Some(Budget { began, transaction, instructions: Cell::new(0), exceeded: Cell::new(None) })
     }
@@ -63,7 +63,8 @@ impl Budget {
 
     /// Charges the user, and returns the budget that was exceeded, if any.
     pub(super) fn end(&self, invocation: Invocation) -> Option<&'static str> {
-        PAUSES.with_borrow_mut(|pauses| pauses.charge(invocation.user, self.began, self.began.elapsed()));
+        let took = processor_time().saturating_sub(self.began.1);
+        PAUSES.with_borrow_mut(|pauses| pauses.charge(invocation.user, self.began.0, took));
         self.exceeded.get()
     }
 }
