@@ -113,7 +113,7 @@ impl Session {
             self.key_of_script(rest)?;
         }
         // A limit must be met here, or the other commands of a block would run without this one.
-        if let ("EVAL", [text, ..]) = (command.name, rest) {
+        if let ("EVAL", [text, ..]) | ("SCRIPT", [_, text]) = (command.name, rest) {
             lua::check_limits(text).map_err(Frame::error)?;
         }
         if command.needs == Some(Allowance::Scripts) {
@@ -237,7 +237,7 @@ impl Session {
     pub(super) fn admit(&mut self) -> Result<(), Frame> {
         match &mut self.pass {
             Some(pass) => pass.renew(CALL).map_err(|refusal| no_auth(&refusal.message)),
-            None => self.identify(None, None).map_err(|why| no_auth(&why)),
+            None => self.identify(None, None, no_auth),
         }
     }
 
@@ -246,26 +246,32 @@ impl Session {
         let named = name.filter(|name| *name != "default");
         let wrong = |why: &str| Frame::Error(format!("WRONGPASS {why}").into());
         match (&self.api.identity.security, name, named) {
-            (Some(_), ..) => self.identify(named, Some(token)).map_err(|why| wrong(&why)),
+            (Some(_), ..) => self.identify(named, Some(token), wrong),
             (None, None, _) => Err(Frame::error("this cluster is not secured, so it has no password; leave it out")),
             (None, _, Some(_)) => Err(wrong("this cluster is not secured, so it has no users; leave the name out")),
             (None, _, None) => Ok(()),
         }
     }
 
-    fn identify(&mut self, name: Option<&Bytes>, token: Option<&Bytes>) -> Result<(), String> {
+    /// `refuse` makes the error for wrong credentials. Lack of room has another, because clients may try again then.
+    fn identify(
+        &mut self,
+        name: Option<&Bytes>,
+        token: Option<&Bytes>,
+        refuse: fn(&str) -> Frame,
+    ) -> Result<(), Frame> {
         let Some(security) = &self.api.identity.security else { return Ok(()) };
         let (remote, token) = (Arc::clone(&self.info.remote), token.map(|token| token.trim_ascii()));
         let pass = AuthContext::new(security, remote, PortKind::Client, CALL, token).map_err(|refusal| {
             match (token, self.info.remote.has_tls) {
-                (None, true) => "send the file `token` of a user's credentials as the password".to_owned(),
-                _ => refusal.message,
+                (None, true) => refuse("send the file `token` of a user's credentials as the password"),
+                _ => refuse(&refusal.message),
             }
         })?;
         if name.is_some_and(|name| name != pass.user().as_bytes()) {
-            return Err("the token is that of another user; give its own name, or none".to_owned());
+            return Err(refuse("the token is that of another user; give its own name, or none"));
         }
-        self.info.seat(&pass)?;
+        self.info.seat(&pass).map_err(|why| Frame::error(format_args!("max number of clients reached: {why}")))?;
         self.pass = Some(pass);
         Ok(())
     }

@@ -127,6 +127,8 @@ async fn a_script_is_found_at_every_node_and_writes_nothing_beyond_its_budget() 
     }
     expect(&mut first, &[("MULTI", "OK"), ("DEL n", "QUEUED")]).await;
     expect(&mut first, &[("EVAL #!lua 1 n", "ERR a script with #!*"), ("EXEC", "EXECABORT*")]).await;
+    expect(&mut first, &[("MULTI", "OK"), ("DEL n", "QUEUED")]).await;
+    expect(&mut first, &[("SCRIPT LOAD #!lua", "ERR a script with #!*"), ("EXEC", "EXECABORT*")]).await;
     expect(&mut first, &[("MGET n other", "[5, nil]"), ("SCRIPT FLUSH", "OK")]).await;
     assert!(second.call(&["EVALSHA", &sha1, "1", "n", "5"]).await.to_string().starts_with("NOSCRIPT"));
 }
@@ -151,7 +153,7 @@ async fn any_node_continues_a_scan_which_shows_each_key_of_its_database_once() {
     }
     found.sort();
     assert!(pages > 4 && found.iter().eq(&keys), "{pages} pages, {} keys", found.len());
-    let lines = [("DBSIZE", "3000"), ("KEYS key-299[9]", "[key-2999]"), ("FLUSHDB", "OK"), ("SCAN 0", "[0, []]")];
+    let lines = [("DBSIZE", "3000"), ("KEYS key-299[9]", "[key-2999]"), ("FLUSHDB", "OK"), ("KEYS *", "[]")];
     expect(&mut connections[1], &lines).await;
     assert_eq!(cluster.client(0).get("all", "key-value", Default::default()).await.unwrap().siblings.len(), 1);
 }

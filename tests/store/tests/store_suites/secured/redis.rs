@@ -6,12 +6,22 @@ use driftkv_harness::cluster::Cluster;
 use driftkv_harness::cluster::keyring::Keyring;
 use driftkv_harness::resp::Connection;
 use driftkv_operator::spec::SecurityMode::Required;
+use driftkv_operator::spec::{SecuritySpec, UserSpec};
 use driftkv_proto::security::tls;
 use rustls::ClientConfig;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 use super::{one_node, spec, user};
+
+async fn open(keyring: &Keyring, address: &str) -> Connection<TlsStream<TcpStream>> {
+    let roots = tls::roots(&keyring.current.ca_pem()).unwrap();
+    let config = ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions().unwrap();
+    let tls = TlsConnector::from(Arc::new(config.with_root_certificates(roots).with_no_client_auth()));
+    let stream = TcpStream::connect(address).await.unwrap();
+    Connection::over(tls.connect("localhost".try_into().unwrap(), stream).await.unwrap())
+}
 
 #[tokio::test]
 async fn each_command_needs_tls_a_valid_token_and_the_right_to_its_bucket() {
@@ -22,17 +32,9 @@ async fn each_command_needs_tls_a_valid_token_and_the_right_to_its_bucket() {
     let in_clear = Connection::open(&address).await.call(&["AUTH", &token]).await.to_string();
     assert!(in_clear.starts_with("WRONGPASS this cluster needs TLS"), "{in_clear}");
 
-    let ca = std::fs::read_to_string(keyring.folder("n0").join("ca.crt")).unwrap();
-    let config = ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions().unwrap();
-    let tls =
-        TlsConnector::from(Arc::new(config.with_root_certificates(tls::roots(&ca).unwrap()).with_no_client_auth()));
-    let open = async || {
-        let stream = TcpStream::connect(&address).await.unwrap();
-        Connection::over(tls.connect("localhost".try_into().unwrap(), stream).await.unwrap())
-    };
-    let large = open().await.call(&["AUTH", &"x".repeat(20_000)]).await.to_string();
+    let large = open(&keyring, &address).await.call(&["AUTH", &"x".repeat(20_000)]).await.to_string();
     assert!(large.contains("beyond the limit"), "{large}");
-    let mut connection = open().await;
+    let mut connection = open(&keyring, &address).await;
     let mut expect = async |lines: &[(&str, &str)]| {
         for (line, wanted) in lines {
             let line = line.replace("TOKEN", &token);
@@ -54,4 +56,30 @@ async fn each_command_needs_tls_a_valid_token_and_the_right_to_its_bucket() {
     keyring.settle(&cluster).await;
     expect(&[("GET k", "NOAUTH"), ("PING", "NOAUTH")]).await;
     assert!(!cluster.nodes[0].log().contains(&token));
+}
+
+#[tokio::test]
+async fn a_user_at_its_limits_leaves_connections_and_keys_to_another() {
+    let users = vec![UserSpec { max_keys: Some(2), ..user("greedy", &[], &["*"]) }, user("modest", &[], &["*"])];
+    let keyring = Keyring::new(SecuritySpec { users, ..SecuritySpec::default() });
+    let shape = one_node().with("--connections-max", "16").with_redis(&["0,bucket=carts,allow=none"]);
+    let cluster = Cluster::start(keyring.secure(shape)).await;
+    let log_in = async |name| {
+        let mut connection = open(&keyring, &cluster.redis_address(0)).await;
+        (connection.call(&["AUTH", &keyring.token(name)]).await.to_string(), connection)
+    };
+    let mut held = Vec::new();
+    let refusal = loop {
+        match log_in("greedy").await {
+            (reply, connection) if reply == "OK" => held.push(connection),
+            (refusal, _) => break refusal,
+        }
+    };
+    assert!(held.len() == 12 && refusal.starts_with("ERR max number of clients reached"), "{}: {refusal}", held.len());
+    for (key, wanted) in [("a", "OK"), ("b", "OK"), ("c", "OOM not applied")] {
+        let reply = held[0].call(&["SET", key, "v"]).await.to_string();
+        assert!(reply.starts_with(wanted), "{key}: {reply}");
+    }
+    let (reply, mut modest) = log_in("modest").await;
+    assert_eq!([reply, modest.call(&["SET", "c", "v"]).await.to_string()], ["OK", "OK"]);
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use driftkv_harness::cluster::{Cluster, Shape, eventually, free_address};
 use driftkv_harness::http::{Http, VERSIONS};
+use driftkv_harness::resp::Connection;
 use driftkv_proto::client::{GetOptions, MapUpdate, PutOptions, Session};
 
 use super::collector::{Collector, Span};
@@ -145,6 +146,24 @@ async fn the_calls_for_maps_have_spans_of_their_own() {
         eventually(&format!("{call} has {question}"), async || {
             let spans = collector.spans(&trace);
             children(&spans, &children(&spans, &span, call).pop()?.id, question).pop().map(drop)
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn sampled_redis_commands_have_spans_of_their_own() {
+    let (collector, address) = Collector::start().await;
+    let cluster = Cluster::start(shape(3, &address.to_string(), "100%").with_redis(&["0,bucket=b,allow=none"])).await;
+    cluster.all_reach_each_other().await;
+    let mut connection = Connection::open(&cluster.redis_address(0)).await;
+    connection.call(&["SET", "k", "v"]).await;
+    connection.call(&["GET", "k"]).await;
+    for (call, question) in [("redis_write", "ask replicate"), ("redis_read", "ask fetch")] {
+        eventually(&format!("{call} has {question}"), async || {
+            let spans = Vec::from_iter(collector.traces().iter().flat_map(|trace| collector.spans(trace)));
+            let mut calls = spans.iter().filter(|span| span.name == call);
+            calls.find_map(|span| children(&spans, &span.id, question).pop().map(drop))
         })
         .await;
     }
