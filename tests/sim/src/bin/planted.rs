@@ -184,7 +184,7 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 55] = [
+const SCRIPTED: [(Bug, Invariant, &str); 56] = [
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
     (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_does_not_lose_its_ttl"),
     (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
@@ -192,6 +192,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 55] = [
     (Bug::FirstOwnerAsksNobody, Invariant::RepliesAreExact, "a_first_owner_stops_during_an_increment"),
     (Bug::UnchangedRetryIsNotWritten, Invariant::Linearizable, "a_delete_arrives_after_its_retry_found_nothing"),
     (Bug::StopForgetsNewcomers, Invariant::EveryRequestEnds, "a_member_joins_while_a_first_owner_stops"),
+    (Bug::ReturnedOwnerIsNotAsked, Invariant::EveryRequestEnds, "a_slow_write_outlasts_two_restarts"),
     (Bug::InterestAtAskedOnly, Invariant::WatchersLearn, "a_watched_change_reaches_only_one_owner"),
     (Bug::WatchTakesEarlierRead, Invariant::ChangesStay, "a_watch_arrives_during_a_slow_read"),
     (

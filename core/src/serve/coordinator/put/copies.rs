@@ -38,6 +38,8 @@ pub(crate) struct PutOp {
     quorum: Quorum,
     pub(crate) waiting: Waiting,
     fallbacks: VecDeque<Incarnation>,
+    /// The owners of a Redis key that could not be reached when the copies were sent.
+    skipped: Vec<Incarnation>,
     is_local_pending: bool,
     /// The owner whose copy this node holds, if it is not an owner itself.
     stands_for: Option<Incarnation>,
@@ -94,6 +96,7 @@ impl Node {
             quorum: Quorum::new(put.w, self.shared.is_sloppy()).anew(self.shared.moving(partition)),
             waiting: Waiting::default(),
             fallbacks: VecDeque::new(),
+            skipped: Vec::new(),
             is_local_pending: true,
             stands_for: None,
             has_replied: false,
@@ -136,6 +139,7 @@ impl Node {
                 missing.push(primary);
             }
         }
+        op.skipped = if op.key.is_redis() { missing.clone() } else { Vec::new() };
         if role == Role::Fallback {
             let target = if missing.is_empty() { primaries.first().copied() } else { Some(missing.remove(0)) };
             let Some(target) = target else { return Ok(()) };
@@ -272,6 +276,25 @@ impl Node {
         }
     }
 
+    /// Sends the state to skipped owners that have returned, if the put needs them. In a rollout, a slow put can miss
+    /// one owner at its start and lose the next at its end. Other puts may fail then, because their clients repeat them.
+    fn write_to_returned(&mut self, op: &mut PutOp, id: u64) {
+        if op.skipped.is_empty() || op.has_replied || self.shared.now() >= op.deadline {
+            return;
+        }
+        let here = op.is_local_pending.then_some((self.shared.me(), op.stands_for));
+        if op.quorum.is_reached_with(op.waiting.hopeful().chain(here)) || planted(Bug::ReturnedOwnerIsNotAsked) {
+            return;
+        }
+        let has_returned = |owner: &mut Incarnation| self.shared.peers.is_reachable(*owner);
+        for owner in op.skipped.extract_if(.., has_returned).collect::<Vec<_>>() {
+            if !op.waiting.waits_for(owner) {
+                self.ask_replica(op, id, owner, None, Release::AfterSync);
+                op.waiting.replace(owner, false);
+            }
+        }
+    }
+
     pub(crate) fn on_put_stored_here(&mut self, id: u64) {
         let me = self.shared.me();
         let Some(op) = self.puts.get_mut(&id) else { return };
@@ -325,6 +348,7 @@ impl Node {
             self.ask_fallback(store, &mut op, id, target, Release::AfterSync)?;
             self.write_last_hopes(&mut op, id, Release::AfterSync);
         }
+        self.write_to_returned(&mut op, id);
         self.puts.insert(id, op);
         self.advance_put(id);
         Ok(())

@@ -164,7 +164,8 @@ impl Stage {
         self.answer()
     }
 
-    fn answer(&mut self) -> Option<Result<Reply, Failure>> {
+    /// Waits for the answer to the last request, and a little longer.
+    pub fn answer(&mut self) -> Option<Result<Reply, Failure>> {
         let token = self.token;
         self.wait_until("an answer comes", |stage| stage.world.replies.iter().any(|(to, _)| *to == token));
         self.wait(20);

@@ -36,6 +36,7 @@ scenes! {
     a_first_owner_stops_during_an_increment: Three,
     a_member_joins_while_a_first_owner_stops: Three,
     a_member_joins_after_a_first_owner_has_announced_its_stop: Three,
+    a_slow_write_outlasts_two_restarts: Three,
     a_silent_cut_hides_the_first_owner_of_an_idle_key: Four,
     a_busy_limiter_goes_through_rollouts: Usual,
     a_leader_runs_out_of_time_after_its_write: Led,
@@ -235,6 +236,26 @@ fn join_during_a_stop(stage: &mut Stage, is_answered: bool) {
     run(stage, newcomer, "INCRBY 1");
     stage.world.stop(row[0]);
     stage.world.start(row[0]);
+    stage.heal();
+}
+
+/// One owner is down when it begins, and the other stops before it has answered.
+fn a_slow_write_outlasts_two_restarts(stage: &mut Stage) {
+    let row = row(stage);
+    stage.world.stop(row[2]);
+    stage.wait(20);
+    run(stage, row[0], "INCRBY 1");
+    stage.world.lose(row[1], |message| matches!(message, Message::Replicate(_)));
+    let slow = Put::of_transaction(stage.map.clone(), &transaction("INCRBY 4"), stage.put().request);
+    stage.post(row[0], &Put { r: 1, w: 2, ..slow });
+    stage.wait(10);
+    stage.world.start(row[2]);
+    stage.wait_until("the first one is back", |stage| stage.world.is_serving(row[2]));
+    stage.wait(10);
+    stage.world.stop(row[1]);
+    let has_succeeded = matches!(stage.answer(), Some(Ok(_)));
+    stage.expect(Invariant::EveryRequestEnds, has_succeeded, "the owner that is back makes the quorum");
+    stage.world.start(row[1]);
     stage.heal();
 }
 
