@@ -66,11 +66,16 @@ fn leader(site: &TestCluster) -> String {
     layout["leader"].as_str().unwrap_or_default().to_owned()
 }
 
-pub fn rolling_update_with_leader(_: &Operator) {
-    // The pods may share one disk with Kubernetes, and starting a container can stop it for seconds. No
-    // store can answer a write then.
+/// The storage for a scenario in which no request may fail, and whether it is in memory. The pods may share one disk
+/// with Kubernetes, and starting a container can stop it for seconds. No store can answer a write then.
+pub fn steady_storage() -> (String, bool) {
     let is_in_memory = get(&["storageclass", MEMORY]).is_some();
-    let storage = if is_in_memory { format!("{{size: 1Gi, className: {MEMORY}}}") } else { "{size: 1Gi}".to_owned() };
+    let class = if is_in_memory { format!(", className: {MEMORY}") } else { String::new() };
+    (format!("{{size: 1Gi{class}}}"), is_in_memory)
+}
+
+pub fn rolling_update_with_leader(_: &Operator) {
+    let (storage, is_in_memory) = steady_storage();
     let site = TestCluster::new("leader");
     site.apply_with_storage(&image(), &storage, "mode: Leader");
     site.ready(PATIENCE);

@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use super::changes::rolled;
+use super::changes::{rolled, steady_storage};
 use crate::kube::{apply, eventually, try_kubectl};
 use crate::operator::Operator;
 use crate::report::{say, skip};
@@ -24,8 +24,8 @@ pub fn kept_in_a_rollout(_: &Operator) {
     let Ok(site_image) = std::env::var("E2E_IMAGE_SESSIONS") else {
         return skip("E2E_IMAGE_SESSIONS names no image that was built from tests/e2e/sessions/Dockerfile");
     };
-    let site = TestCluster::new("sessions");
-    site.apply(&image(), SPEC);
+    let (site, (storage, _)) = (TestCluster::new("sessions"), steady_storage());
+    site.apply_with_storage(&image(), &storage, SPEC);
     site.ready(PATIENCE);
     eventually("the user's Secret has a URL", PATIENCE, || match secrets::read(&site, "user-website") {
         secret if secret.contains_key("redis-url") => Ok(()),
@@ -35,7 +35,7 @@ pub fn kept_in_a_rollout(_: &Operator) {
     let at_start = rounds_after(&site, &[]);
 
     let before = site.uids();
-    site.apply(&next_image(), SPEC);
+    site.apply_with_storage(&next_image(), &storage, SPEC);
     let took = rolled(&site, &before);
     let at_end = rounds_after(&site, &at_start);
     // A connection to the last pod that was replaced may not have been used since.
