@@ -147,6 +147,8 @@ class Trial:
         if is_fleeting(commands[-1]):
             # This waits for the clock itself, which both servers share with us.
             time.sleep(0.003)
+            # Valkey's DBSIZE counts an expired key until something has looked at it.
+            valkey.call("EXISTS", commands[-1][1])
 
     def judge(self, words: Command, expected: Reply, got: Reply) -> None:
         # One server may set an expiry, and read it, a whole step later than the other.
