@@ -26,7 +26,7 @@ pub(super) struct Draft {
     pub(super) has_written: bool,
     /// The limit that a command has met. Redis would have run it, so the others must not take effect without it.
     pub(super) interrupt: Option<Interrupt>,
-    /// The most steps that the patterns of its scans have taken.
+    /// An upper bound of the steps that the patterns of its scans have taken so far.
     pub(super) match_steps: usize,
     /// The size of `value`.
     bytes: usize,

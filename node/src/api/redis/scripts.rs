@@ -42,7 +42,7 @@ pub struct Scripts {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Each text, with whether a client has loaded it or asked for it by name.
+    /// Each text, with whether `SCRIPT LOAD` or a peer has brought it.
     texts: HashMap<Sha1, (Bytes, bool)>,
     oldest_first: VecDeque<Sha1>,
 }
