@@ -201,8 +201,8 @@ impl Fault {
     }
 
     pub(super) fn disturbed_rename() -> Fault {
-        let why = "other clients kept writing these keys, which is beyond the limit of driftkv for RENAME. \
-            The target was written, and this command has not deleted the source";
+        let why = "other clients changed these keys meanwhile, which is beyond the limit of driftkv for RENAME. \
+            It has written the target and not deleted the source, so repeat it if the source still exists";
         Fault::Failed { kind: "ERR", why: why.to_owned(), may_be_applied: true }
     }
 
