@@ -5,3 +5,4 @@ pub mod buckets;
 pub mod cluster;
 pub mod quota;
 pub mod redis;
+pub mod regions;

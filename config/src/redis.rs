@@ -23,6 +23,9 @@ pub enum Allowance {
     Scripts,
     /// Writes of several keys. Each key is atomic, but the whole is not.
     ManyKeys,
+    /// Counters, conditions and scripts in a database that is shared with other regions. Each region decides alone, so
+    /// both can give out the same number or the same lock.
+    PerRegion,
 }
 
 /// One database that `SELECT` can choose.
@@ -66,13 +69,13 @@ pub enum DatabaseProblem {
 
 /// A word that names no allowance.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no allowance; there are Counters, Conditions, Scripts and ManyKeys")]
+#[error("`{0}` is no allowance; there are Counters, Conditions, Scripts, ManyKeys and PerRegion")]
 pub struct UnknownAllowance(pub String);
 
 impl Allowance {
     /// All of them.
-    pub const ALL: [Allowance; 4] =
-        [Allowance::Counters, Allowance::Conditions, Allowance::Scripts, Allowance::ManyKeys];
+    pub const ALL: [Allowance; 5] =
+        [Allowance::Counters, Allowance::Conditions, Allowance::Scripts, Allowance::ManyKeys, Allowance::PerRegion];
 
     /// Its name in manifests, flags, errors and metrics.
     pub fn name(self) -> &'static str {
@@ -81,7 +84,13 @@ impl Allowance {
             Allowance::Conditions => "Conditions",
             Allowance::Scripts => "Scripts",
             Allowance::ManyKeys => "ManyKeys",
+            Allowance::PerRegion => "PerRegion",
         }
+    }
+
+    /// Whether the replies of these commands depend on the order of all writes of their key.
+    pub fn depends_on_order(self) -> bool {
+        matches!(self, Allowance::Counters | Allowance::Conditions | Allowance::Scripts)
     }
 
     /// Whether a leader makes these commands exact, so that they need no allowance.

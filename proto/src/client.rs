@@ -66,6 +66,8 @@ pub struct Client {
     /// How long the values of puts live; `None` is the default of the bucket or of the cluster.
     ttl_ms: Option<u64>,
     is_importing: bool,
+    /// The other regions that must have a write before it is answered.
+    wait_for: Arc<[String]>,
     /// Whether a request ends with its first attempt.
     is_once: bool,
 }
@@ -108,6 +110,7 @@ impl Client {
             max_age_ms: 0,
             ttl_ms: None,
             is_importing: false,
+            wait_for: Arc::default(),
             is_once: false,
         }
     }
@@ -141,6 +144,12 @@ impl Client {
     /// begins. With zero they never do, whatever the default of the bucket or of the cluster is.
     pub fn with_ttl(&self, ttl: Duration) -> Self {
         Self { ttl_ms: Some(options::ttl_ms(ttl)), ..self.clone() }
+    }
+
+    /// The same client, but its writes are answered only when these other regions have them too. A write whose time
+    /// runs out fails with `maybe_applied`, and still reaches them later.
+    pub fn waiting_for(&self, regions: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { wait_for: regions.into_iter().map(Into::into).collect(), ..self.clone() }
     }
 
     /// The same client, but it repeats no request, like a [`Session`]. The caller decides about retries.
@@ -185,7 +194,7 @@ impl Client {
         let call = |mut kv: KvAs, attempt: Attempt| {
             let mut request = options.put_request(bucket, key.clone(), value.clone(), attempt.timeout_ms);
             (request.ttl_ms, request.is_import) = (self.ttl_ms, self.is_importing);
-            request.is_retry = attempt.is_retry;
+            (request.is_retry, request.wait_for) = (attempt.is_retry, self.wait_for.to_vec());
             let request = self.request(request);
             async move { kv.put(request).await }
         };
@@ -201,7 +210,7 @@ impl Client {
         options::check_size(&options.delete_request(bucket, key.clone(), 0))?;
         let call = |mut kv: KvAs, attempt: Attempt| {
             let mut request = options.delete_request(bucket, key.clone(), attempt.timeout_ms);
-            request.is_retry = attempt.is_retry;
+            (request.is_retry, request.wait_for) = (attempt.is_retry, self.wait_for.to_vec());
             let request = self.request(request);
             async move { kv.delete(request).await }
         };

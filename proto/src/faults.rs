@@ -144,6 +144,23 @@ pub enum Fault {
         /// negative one it stands still for so long, and catches up at the end.
         by_ms: i64,
     },
+    /// All that goes to another region or comes from it arrives later.
+    RegionDelay {
+        /// The other region.
+        region: String,
+        /// How long messages are held back, in each direction.
+        law: Law,
+    },
+    /// This region and another one do not hear each other.
+    RegionCut {
+        /// The other region.
+        region: String,
+    },
+}
+
+/// The name under which another region is one end of a link. No node has a colon in its name.
+pub fn region_end(region: &str) -> String {
+    format!("region:{region}")
 }
 
 impl Experiment {
@@ -181,12 +198,17 @@ impl Fault {
             Self::SlowDisk { .. } => "slow-disk",
             Self::DiskError { .. } => "disk-error",
             Self::ClockSkew { .. } => "clock-skew",
+            Self::RegionDelay { .. } => "region-delay",
+            Self::RegionCut { .. } => "region-cut",
         }
     }
 
     /// Whether this fault affects a message from node `from` to node `to`. False for faults of a
     /// node.
     pub fn matches_link(&self, from: &str, to: &str) -> bool {
+        if let Some(region) = to.strip_prefix("region:") {
+            return self.region() == Some(region);
+        }
         match self {
             Self::Partition(cut) => cut.separates(from, to),
             _ => self.links().is_some_and(|links| links.contains(from, to)),
@@ -203,7 +225,16 @@ impl Fault {
     pub fn touches(&self, name: &str) -> bool {
         match self {
             Self::Partition(Cut::Groups(groups)) => link::group_index(groups, name).is_some(),
+            Self::RegionDelay { .. } | Self::RegionCut { .. } => true,
             _ => self.names().iter().any(|written| link::is_name(written, name)),
+        }
+    }
+
+    /// The other region, if this is a fault of the link to one.
+    pub fn region(&self) -> Option<&str> {
+        match self {
+            Self::RegionDelay { region, .. } | Self::RegionCut { region } => Some(region),
+            _ => None,
         }
     }
 

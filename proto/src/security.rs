@@ -8,4 +8,4 @@ pub mod admins;
 pub mod folder;
 pub mod tls;
 
-pub use access::{Access, Mode, Right, TokenHash, User, token_hash};
+pub use access::{Access, Mode, Right, TokenHash, User, region_user, token_hash};

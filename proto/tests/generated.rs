@@ -7,7 +7,8 @@ use std::{env, fs};
 
 use prost::Message;
 
-const FILES: [&str; 3] = ["driftkv/v1/kv.proto", "driftkv/v1/peer.proto", "driftkv/v1/admin.proto"];
+const FILES: [&str; 4] =
+    ["driftkv/v1/kv.proto", "driftkv/v1/region.proto", "driftkv/v1/peer.proto", "driftkv/v1/admin.proto"];
 /// The messages, clients and servers, and the descriptors that server reflection hands out.
 const GENERATED: [&str; 2] = ["driftkv.v1.rs", "driftkv.bin"];
 

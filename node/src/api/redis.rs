@@ -99,7 +99,7 @@ impl Listener {
         });
         for (database, allowance) in api.databases.iter().flat_map(|it| Allowance::ALL.map(|allowance| (it, allowance)))
         {
-            if !api.allows(database, allowance) {
+            if !api.allows(database, allowance) && allowance != Allowance::PerRegion {
                 api.kv.handle.metrics().redis().expect_refusals(database.number, allowance);
             }
         }

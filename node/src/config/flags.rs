@@ -228,7 +228,7 @@ pub struct Flags {
           value_delimiter = ';')]
     pub buckets: Vec<Declared>,
     /// A database of the Redis API, such as `0,bucket=sessions,allow=Conditions+Counters`. It can also allow
-    /// `Scripts` and `ManyKeys`, or `none`. Repeat the flag for more databases, or separate them by `;`. The file
+    /// `Scripts`, `ManyKeys` and `PerRegion`, or `none`. Repeat the flag for more databases, or separate them by `;`. The file
     /// has a list `redis-databases`, each with `number`, `bucket` and a list `allow`
     #[arg(long = "redis-database", env = "DRIFTKV_REDIS_DATABASE", help_heading = CLUSTER,
           value_name = "NUMBER,SETTING=VALUE", value_delimiter = ';')]

@@ -75,14 +75,14 @@ impl Injected {
                 | Fault::Reorder { .. }
                 | Fault::Partition(_)
         );
-        is_of_links && self.counters.applies_here
+        (is_of_links || self.fault.region().is_some()) && self.counters.applies_here
     }
 
     /// Whether the fault loses a message to `to`. The link to `to` must be one of the fault's
     /// links.
     pub(super) fn loses(&mut self, to: &str) -> bool {
         let is_lost = match self.fault {
-            Fault::Partition(_) => true,
+            Fault::Partition(_) | Fault::RegionCut { .. } => true,
             Fault::Drop { rule: DropRule::Rate(rate), .. } => self.meet(to).draw() < rate,
             Fault::Drop { rule: DropRule::EveryNth(every), .. } => self.meet(to).seen.is_multiple_of(every),
             _ => return false,
@@ -114,7 +114,7 @@ impl Injected {
     /// fault's links.
     pub(super) fn hold(&mut self, to: &str, copy: &mut Copy) {
         match self.fault {
-            Fault::Delay { law, .. } => {
+            Fault::Delay { law, .. } | Fault::RegionDelay { law, .. } => {
                 let delay = duration(law.sample_ms(self.meet(to).draw()));
                 copy.delay += delay;
                 self.counters.seen += 1;

@@ -95,6 +95,7 @@ impl MapUpdate {
             options: options.wire(0),
             ttl_ms,
             redis: None,
+            wait_for: Vec::new(),
         })
     }
 }
@@ -142,6 +143,7 @@ impl Client {
     }
 
     pub(super) async fn send_update(&self, update: UpdateRequest, options: &PutOptions) -> Result<MapReply, KvError> {
+        let update = UpdateRequest { wait_for: self.wait_for.to_vec(), ..update };
         check_size(&update)?;
         let call = |mut kv: KvAs, Attempt { is_retry, timeout_ms }| {
             let request = self.request(UpdateRequest { is_retry, options: options.wire(timeout_ms), ..update.clone() });

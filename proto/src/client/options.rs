@@ -74,6 +74,7 @@ impl PutOptions {
             request_id: self.request_id.clone().unwrap_or_default(),
             is_retry: self.is_retry,
             options: self.wire(timeout_ms),
+            wait_for: Vec::new(),
         }
     }
 
@@ -86,6 +87,7 @@ impl PutOptions {
             request_id: self.request_id.clone().unwrap_or_default(),
             is_retry: self.is_retry,
             options: self.wire(timeout_ms),
+            wait_for: Vec::new(),
         }
     }
 

@@ -52,6 +52,8 @@ impl Fault {
                 let sign = if *by_ms < 0 { "-" } else { "" };
                 format!("node: {}, by: {sign}{}", scalar(node), written(by_ms.unsigned_abs()))
             }
+            Self::RegionDelay { region, law } => format!("region: {}, {}", scalar(region), law_flow(law)),
+            Self::RegionCut { region } => format!("region: {}", scalar(region)),
         };
         format!("{{kind: {}, {fields}}}", self.kind())
     }
@@ -88,6 +90,8 @@ impl Fault {
                 let how = if *by_ms < 0 { "stands still for" } else { "jumps ahead by" };
                 format!("{node}: {how} {}", written(by_ms.unsigned_abs()))
             }
+            Self::RegionDelay { region, law } => format!("{region}: {}, each way", describe_law(law)),
+            Self::RegionCut { region } => region.clone(),
         };
         format!("{} {what}", self.kind())
     }

@@ -34,7 +34,7 @@ impl ParseError {
 const LINKS: [&str; 3] = ["from", "to", "between"];
 const LAW: [&str; 5] = ["law", "mean", "min", "max", "shape"];
 /// Each kind with the fields that it takes.
-const KINDS: [(&str, &[&[&str]]); 11] = [
+const KINDS: [(&str, &[&[&str]]); 13] = [
     ("delay", &[&LINKS, &LAW]),
     ("drop", &[&LINKS, &["rate", "every"]]),
     ("duplicate", &[&LINKS, &["rate"]]),
@@ -46,6 +46,8 @@ const KINDS: [(&str, &[&[&str]]); 11] = [
     ("slow-disk", &[&["node"], &LAW]),
     ("disk-error", &[&["node", "rate"]]),
     ("clock-skew", &[&["node", "by"]]),
+    ("region-delay", &[&["region"], &LAW]),
+    ("region-cut", &[&["region"]]),
 ];
 
 /// Every kind of fault, as it is written.
@@ -129,8 +131,15 @@ fn fault(raw: &RawFault) -> Result<Fault, ParseError> {
         "slow-disk" => Ok(Fault::SlowDisk { node: node(raw)?, law: law(raw)? }),
         "disk-error" => Ok(Fault::DiskError { node: node(raw)?, rate: rate(raw)? }),
         "clock-skew" => Ok(Fault::ClockSkew { node: node(raw)?, by_ms: skew_ms(required(raw, "by", &raw.by)?)? }),
+        "region-delay" => Ok(Fault::RegionDelay { region: region(raw)?, law: law(raw)? }),
+        "region-cut" => Ok(Fault::RegionCut { region: region(raw)? }),
         _ => Err(unknown_kind(raw)),
     }
+}
+
+fn region(raw: &RawFault) -> Result<String, ParseError> {
+    let region = required(raw, "region", &raw.region)?;
+    plain_name("region", region, &region.value)
 }
 
 fn unknown_kind(raw: &RawFault) -> ParseError {

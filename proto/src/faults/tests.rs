@@ -111,6 +111,11 @@ fn every_kind_is_read_described_and_written_back() {
         ("{kind: disk-error, node: a, rate: 1%}", "disk-error a: 1% of syncs"),
         ("{kind: clock-skew, node: a, by: -5s}", "clock-skew a: stands still for 5s"),
         ("{kind: clock-skew, node: a, by: 5s}", "clock-skew a: jumps ahead by 5s"),
+        (
+            "{kind: region-delay, region: us, law: exponential, mean: 9ms}",
+            "region-delay us: exponential, mean 9ms, each way",
+        ),
+        ("{kind: region-cut, region: us}", "region-cut us"),
     ];
     for (text, expected) in cases {
         let fault = one_fault(text);
@@ -180,6 +185,7 @@ fn a_wrong_fault_is_refused_with_its_line_and_what_is_allowed() {
         ("{kind: disk-error, node: a}", "kind disk-error needs the field `rate`"),
         ("{kind: clock-skew, node: a, by: 0s}", "`by`: 0s moves no clock"),
         ("{kind: clock-skew, node: a, by: -61m}", "`by`: -61m is over the cap of 1h either way"),
+        ("{kind: region-cut}", "kind region-cut needs the field `region`"),
         ("{node: a}", "missing field `kind`"),
     ];
     for (text, message) in cases {

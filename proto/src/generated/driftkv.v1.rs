@@ -290,6 +290,10 @@ pub struct PutRequest {
     /// merges can exceed the limit.
     #[prost(bool, tag = "10")]
     pub is_import: bool,
+    /// Answer only when these other regions have the write too. They must share its bucket. If the time runs out, the write
+    /// stays, and still reaches them later. The error is then DEADLINE_EXCEEDED with `maybe_applied`.
+    #[prost(string, repeated, tag = "11")]
+    pub wait_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteRequest {
@@ -312,6 +316,9 @@ pub struct DeleteRequest {
     pub is_retry: bool,
     #[prost(message, optional, tag = "7")]
     pub options: ::core::option::Option<Options>,
+    /// as in PutRequest
+    #[prost(string, repeated, tag = "8")]
+    pub wait_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PutReply {
@@ -367,6 +374,9 @@ pub struct UpdateRequest {
     /// Writes the key of the Redis API instead of the map. `changes`, `clear` and `ttl_ms` must be empty then.
     #[prost(message, optional, tag = "9")]
     pub redis: ::core::option::Option<RedisImport>,
+    /// as in PutRequest
+    #[prost(string, repeated, tag = "10")]
+    pub wait_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A whole key of the Redis API, from an export. It may have eight times the limits of a map.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1640,6 +1650,585 @@ pub mod kv_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// A part of a RegionCall on the way there, and of a RegionReply on the way back. The parts of one message follow
+/// each other.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionFrame {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub data: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "2")]
+    pub has_more: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RegionCall {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    /// the id of the caller's region
+    #[prost(fixed64, tag = "2")]
+    pub from: u64,
+    /// that of the region which it has linked under this address; 0: none yet
+    #[prost(fixed64, tag = "3")]
+    pub to: u64,
+    #[prost(oneof = "region_call::Request", tags = "4, 5, 6, 7, 8, 9")]
+    pub request: ::core::option::Option<region_call::Request>,
+}
+/// Nested message and enum types in `RegionCall`.
+pub mod region_call {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Request {
+        #[prost(message, tag = "4")]
+        Greet(super::RegionProgress),
+        /// asks which of these records W owners have
+        #[prost(message, tag = "5")]
+        Offer(super::RegionHashes),
+        #[prost(message, tag = "6")]
+        States(super::RegionStates),
+        #[prost(message, tag = "7")]
+        Grants(super::RegionGrants),
+        /// asks for the records at these positions; it has no hashes
+        #[prost(message, tag = "8")]
+        Want(super::RegionHashes),
+        #[prost(message, tag = "9")]
+        Note(super::RegionNote),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RegionReply {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(message, optional, tag = "2")]
+    pub token: ::core::option::Option<FencingToken>,
+    #[prost(oneof = "region_reply::Answer", tags = "3, 4, 5")]
+    pub answer: ::core::option::Option<region_reply::Answer>,
+}
+/// Nested message and enum types in `RegionReply`.
+pub mod region_reply {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Answer {
+        #[prost(message, tag = "3")]
+        Greeting(super::RegionGreeting),
+        #[prost(message, tag = "4")]
+        Outcomes(super::RegionOutcomes),
+        #[prost(string, tag = "5")]
+        Refusal(::prost::alloc::string::String),
+    }
+}
+/// Proves that a state was read after the gateway had taken this mark of reaping.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FencingToken {
+    #[prost(fixed64, tag = "1")]
+    pub process: u64,
+    #[prost(uint64, tag = "2")]
+    pub mark_version: u64,
+    #[prost(uint64, tag = "3")]
+    pub mark_op: u64,
+}
+/// What one node has yet to send to the region that it calls.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionProgress {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// of its cluster
+    #[prost(uint32, tag = "2")]
+    pub members: u32,
+    #[prost(uint64, tag = "3")]
+    pub keys_pending: u64,
+    #[prost(uint32, tag = "4")]
+    pub partitions_syncing: u32,
+    /// it has not finished the first full sync of a bucket
+    #[prost(bool, tag = "5")]
+    pub is_filling: bool,
+    /// the age of the oldest pending key that this node sends itself
+    #[prost(uint64, tag = "6")]
+    pub lag_ms: u64,
+    /// the same with the keys that another owner should send, and with full syncs
+    #[prost(uint64, tag = "7")]
+    pub oldest_ms: u64,
+    /// writes that it holds for other nodes, and which are not pending yet
+    #[prost(uint64, tag = "8")]
+    pub hints: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RegionGreeting {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub cluster_id: ::prost::bytes::Bytes,
+    #[prost(fixed64, tag = "3")]
+    pub id: u64,
+    #[prost(uint32, tag = "4")]
+    pub key_bytes_max: u32,
+    #[prost(uint32, tag = "5")]
+    pub value_bytes_max: u32,
+    #[prost(uint64, tag = "6")]
+    pub reap_after_ms: u64,
+    /// it has given the caller's region up
+    #[prost(bool, tag = "7")]
+    pub has_given_up: bool,
+    /// those that it declares with the caller's name
+    #[prost(message, repeated, tag = "8")]
+    pub buckets: ::prost::alloc::vec::Vec<GreetedBucket>,
+    /// this node has no old backlog for the caller
+    #[prost(bool, tag = "9")]
+    pub is_current: bool,
+    /// 1
+    #[prost(uint32, tag = "10")]
+    pub protocol: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GreetedBucket {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_newcomer: bool,
+    /// it exchanges the bucket with the caller
+    #[prost(bool, tag = "3")]
+    pub is_linked: bool,
+    #[prost(message, repeated, tag = "4")]
+    pub regions: ::prost::alloc::vec::Vec<GreetedRegion>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GreetedRegion {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// 0: it has not accepted that region for the bucket
+    #[prost(fixed64, tag = "2")]
+    pub id: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionHashes {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub positions: ::prost::alloc::vec::Vec<u64>,
+    #[prost(fixed64, repeated, tag = "2")]
+    pub item_hashes: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RegionStates {
+    #[prost(message, optional, tag = "1")]
+    pub token: ::core::option::Option<FencingToken>,
+    #[prost(message, repeated, tag = "2")]
+    pub states: ::prost::alloc::vec::Vec<RegionState>,
+    /// is passed on when the states are stored
+    #[prost(message, optional, tag = "3")]
+    pub note: ::core::option::Option<RegionNote>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionState {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub state: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionOutcomes {
+    /// For each hash or state: 0 not stored, 1 W owners have it, 2 its token is too old.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub outcomes: ::prost::bytes::Bytes,
+    /// why a state was not stored
+    #[prost(string, tag = "2")]
+    pub problem: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RegionGrants {
+    #[prost(message, repeated, tag = "1")]
+    pub grants: ::prost::alloc::vec::Vec<RegionGrant>,
+}
+/// All members of the caller's region hold no older state of the key than this one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionGrant {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(fixed64, tag = "3")]
+    pub state_hash: u64,
+    #[prost(uint64, tag = "4")]
+    pub expires_ms: u64,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub retries: ::prost::bytes::Bytes,
+    /// of the ids of all regions that share the bucket
+    #[prost(fixed64, tag = "6")]
+    pub regions_hash: u64,
+    #[prost(bool, tag = "7")]
+    pub lacks_yours: bool,
+}
+/// A step in the compaction of a busy map.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionNote {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "3")]
+    pub op: u64,
+    /// 1 pause, 2 drained, 3 checkpoint, 4 cancel
+    #[prost(uint32, tag = "4")]
+    pub step: u32,
+    /// of the checkpoint
+    #[prost(fixed64, tag = "5")]
+    pub item_hash: u64,
+}
+/// What the members of one region say to each other about another region.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Relay {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(fixed64, tag = "2")]
+    pub region: u64,
+    #[prost(uint64, tag = "3")]
+    pub layout_version: u64,
+    /// of each pending key of `check`
+    #[prost(uint32, repeated, tag = "15")]
+    pub ages_ms: ::prost::alloc::vec::Vec<u32>,
+    /// of `flush`
+    #[prost(uint32, tag = "16")]
+    pub timeout_ms: u32,
+    #[prost(oneof = "relay::Kind", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    pub kind: ::core::option::Option<relay::Kind>,
+}
+/// Nested message and enum types in `Relay`.
+pub mod relay {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        /// asks the sender of a partition what has become of these pending keys
+        #[prost(message, tag = "4")]
+        Check(super::RegionHashes),
+        /// for each: 0 unknown, 1 delivered, 2 pending
+        #[prost(bytes, tag = "5")]
+        Checked(::prost::bytes::Bytes),
+        /// asks an owner which of these records it has
+        #[prost(message, tag = "6")]
+        Has(super::RegionHashes),
+        /// for each: 0 or 1
+        #[prost(bytes, tag = "7")]
+        Have(::prost::bytes::Bytes),
+        #[prost(message, tag = "8")]
+        Want(super::RegionHashes),
+        /// asks whether the sender is still a member
+        #[prost(bool, tag = "9")]
+        Confirm(bool),
+        #[prost(bool, tag = "10")]
+        Confirmed(bool),
+        /// asks an owner to answer when the region has this key; it has no state
+        #[prost(message, tag = "11")]
+        Flush(super::RegionState),
+        #[prost(bool, tag = "12")]
+        Flushed(bool),
+        #[prost(message, tag = "13")]
+        Grants(super::RegionGrants),
+        #[prost(message, tag = "14")]
+        Note(super::RegionNote),
+    }
+}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod regions_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct RegionsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RegionsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RegionsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RegionsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RegionsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// One long-lived stream from a node of one region to any node of another, which is its gateway. The metadata
+        /// `driftkv-region` names the caller's region. A secured cluster demands the token of the user `region:NAME`.
+        pub async fn exchange(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::RegionFrame>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RegionFrame>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/driftkv.v1.Regions/Exchange",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("driftkv.v1.Regions", "Exchange"));
+            self.inner.streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "grpc")]
+pub mod regions_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with RegionsServer.
+    #[async_trait]
+    pub trait Regions: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the Exchange method.
+        type ExchangeStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RegionFrame, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// One long-lived stream from a node of one region to any node of another, which is its gateway. The metadata
+        /// `driftkv-region` names the caller's region. A secured cluster demands the token of the user `region:NAME`.
+        async fn exchange(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::RegionFrame>>,
+        ) -> std::result::Result<tonic::Response<Self::ExchangeStream>, tonic::Status>;
+    }
+    #[derive(Debug)]
+    pub struct RegionsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> RegionsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for RegionsServer<T>
+    where
+        T: Regions,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/driftkv.v1.Regions/Exchange" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExchangeSvc<T: Regions>(pub Arc<T>);
+                    impl<T: Regions> tonic::server::StreamingService<super::RegionFrame>
+                    for ExchangeSvc<T> {
+                        type Response = super::RegionFrame;
+                        type ResponseStream = T::ExchangeStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::RegionFrame>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Regions>::exchange(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExchangeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for RegionsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "driftkv.v1.Regions";
+    impl<T> tonic::server::NamedService for RegionsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScriptRequest {
     /// 20 bytes; empty: forget all scripts
@@ -1732,7 +2321,7 @@ pub struct Envelope {
     pub nonce: u64,
     #[prost(
         oneof = "envelope::Message",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42"
     )]
     pub message: ::core::option::Option<envelope::Message>,
 }
@@ -1804,6 +2393,8 @@ pub mod envelope {
         Notify(super::Notify),
         #[prost(message, tag = "41")]
         Handover(super::Handover),
+        #[prost(message, tag = "42")]
+        Relay(super::Relay),
     }
 }
 /// Asks a member to finish the Redis transactions that it should no longer run, or says that it has.
@@ -2157,6 +2748,9 @@ pub struct Replicate {
     /// Puts that the state has covered, in core's own versioned encoding. Empty: none.
     #[prost(bytes = "bytes", tag = "8")]
     pub applied: ::prost::bytes::Bytes,
+    /// of a put: the region from which exactly this state has come; 0: none
+    #[prost(fixed64, tag = "9")]
+    pub from_region: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplicateAck {
@@ -2912,6 +3506,12 @@ pub struct Layout {
     /// the last version that did more than take steps of moves
     #[prost(uint64, tag = "19")]
     pub decided: u64,
+    /// missing: the cluster has never declared a region
+    #[prost(message, optional, tag = "20")]
+    pub regions: ::core::option::Option<RegionDeclaration>,
+    /// those that were given up, without their addresses
+    #[prost(message, repeated, tag = "21")]
+    pub regions_gone: ::prost::alloc::vec::Vec<Region>,
 }
 /// One copy of a partition on its way. `owners` names `from` until `to` has copied it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2995,6 +3595,45 @@ pub struct EditLayoutRequest {
     /// change nothing, and answer with `preview`
     #[prost(bool, tag = "7")]
     pub dry_run: bool,
+    /// All that this cluster declares about regions. It replaces the last declaration, but ends no sharing that has begun.
+    #[prost(message, optional, tag = "8")]
+    pub regions: ::core::option::Option<RegionDeclaration>,
+    /// The cluster ids of regions to give up for good. They are given up before the declaration is applied.
+    #[prost(bytes = "bytes", repeated, tag = "9")]
+    pub regions_gone: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RegionDeclaration {
+    /// of this region; it cannot change once a region is known
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// the others, without their cluster ids
+    #[prost(message, repeated, tag = "2")]
+    pub regions: ::prost::alloc::vec::Vec<Region>,
+    /// without `linked`
+    #[prost(message, repeated, tag = "3")]
+    pub buckets: ::prost::alloc::vec::Vec<SharedBucket>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Region {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// host:port; it leads to the client port of any of its nodes
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// empty: no cluster has been accepted under this name
+    #[prost(bytes = "bytes", tag = "3")]
+    pub cluster_id: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedBucket {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub regions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// those with which it is exchanged
+    #[prost(string, repeated, tag = "3")]
+    pub linked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A missing field keeps what the layout says.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3245,6 +3884,59 @@ pub struct StatusReply {
     pub clients: ::core::option::Option<ClientStatus>,
     #[prost(message, repeated, tag = "41")]
     pub redis_refusals: ::prost::alloc::vec::Vec<RedisRefusals>,
+    /// the name of this region; empty: it has none
+    #[prost(string, tag = "42")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "43")]
+    pub regions: ::prost::alloc::vec::Vec<RegionStatus>,
+}
+/// What one node knows of another region.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RegionStatus {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// empty: no cluster has been accepted under this name
+    #[prost(bytes = "bytes", tag = "3")]
+    pub cluster_id: ::prost::bytes::Bytes,
+    /// at least one bucket is exchanged with it
+    #[prost(bool, tag = "4")]
+    pub is_linked: bool,
+    /// it has answered this node lately
+    #[prost(bool, tag = "5")]
+    pub is_reachable: bool,
+    /// It answers, but as another cluster or with other limits, or it has given this region up. Nothing is exchanged.
+    #[prost(bool, tag = "6")]
+    pub is_refused: bool,
+    /// Why it is unreachable or refused, why a bucket is not linked yet, or why a key was not taken, with what to do.
+    #[prost(string, tag = "7")]
+    pub problem: ::prost::alloc::string::String,
+    /// since its last answer that was no refusal, or since this node has known of it
+    #[prost(uint64, tag = "8")]
+    pub silent_ms: u64,
+    #[prost(uint64, tag = "9")]
+    pub round_trip_ms: u64,
+    /// What this node has yet to send there. Each owner of a key counts it.
+    #[prost(message, optional, tag = "10")]
+    pub sending: ::core::option::Option<RegionProgress>,
+    /// What nodes of that region have reported to this one in the last seconds. Each reports to one node only.
+    #[prost(message, repeated, tag = "11")]
+    pub receiving: ::prost::alloc::vec::Vec<RegionReport>,
+    /// these three count since the process started
+    #[prost(uint64, tag = "12")]
+    pub states_sent: u64,
+    #[prost(uint64, tag = "13")]
+    pub state_bytes_sent: u64,
+    #[prost(uint64, tag = "14")]
+    pub hashes_sent: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionReport {
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<RegionProgress>,
+    #[prost(uint64, tag = "2")]
+    pub age_ms: u64,
 }
 /// The commands that the Redis API of a node has refused since its start, because a database does not allow them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -86,6 +86,11 @@ impl User {
     }
 }
 
+/// The user as whom another region calls. It has no right to any bucket, and no manifest can give a user such a name.
+pub fn region_user(region: &str) -> String {
+    format!("region:{region}")
+}
+
 /// The SHA-256 of a token, in hexadecimal digits.
 pub fn token_hash(token: &[u8]) -> String {
     hex(digest(&SHA256, token).as_ref())

@@ -28,6 +28,11 @@ pub const PORT: &str = "port";
 /// The files that every node needs.
 pub const OF_NODES: [&str; 4] = [CA, CERTIFICATE, KEY, ACCESS];
 
+/// The files with which nodes call another region: the CAs of that region, and the token that it has given to this one.
+pub fn of_region(region: &str) -> [String; 2] {
+    [CA, TOKEN].map(|name| format!("region-{region}.{name}"))
+}
+
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Texts by the names of their files. `Debug` shows only the names.

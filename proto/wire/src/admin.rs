@@ -103,6 +103,7 @@ pub fn layout(layout: Option<&Layout>) -> v1::Layout {
         leader: layout.leader.map_or(0, |leader| leader.incarnation.0),
         term: layout.leader.map_or(0, |leader| leader.term),
         leader_since_ms: layout.leader.map_or(0, |leader| leader.since_ms),
+        ..Default::default()
     }
 }
 

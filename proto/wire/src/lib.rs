@@ -212,6 +212,7 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
         }),
         Wire::LeadTake(_) => Message::LeadTake,
         Wire::Reap(m) => Message::Reap(reap::from_wire(m)?),
+        Wire::Relay(_) => return Err(Malformed("relay: this node knows no regions")),
         Wire::Move(m) => Message::Move(moves::from_wire(m)?),
         Wire::Forward(m) => Message::Forward { op: m.op, put: m.put, remaining_ms: m.remaining_ms },
         Wire::ForwardReply(m) => Message::ForwardReply { op: m.op, outcome: m.outcome },
@@ -286,6 +287,7 @@ fn replicate_to_wire(m: Replicate) -> v1::Replicate {
             Purpose::AntiEntropy => 3,
         },
         applied: m.applied,
+        from_region: 0,
     }
 }
 

@@ -140,7 +140,7 @@ fn is_of_links(fault: &Fault) -> bool {
             | Fault::Drop { .. }
             | Fault::Duplicate { .. }
             | Fault::Reorder { .. }
-    )
+    ) || fault.region().is_some()
 }
 
 fn silence(node: &Evidence) -> Option<String> {
@@ -161,9 +161,9 @@ fn did(fault: &Fault, place: usize, node: &Evidence) -> Option<(u64, &'static st
     let Counters { delayed, dropped, duplicated, reordered, activations, .. } =
         node.faults.get(place).filter(|counters| counters.applies_here)?;
     Some(match fault {
-        Fault::Delay { .. } => (*delayed, "messages delayed"),
+        Fault::Delay { .. } | Fault::RegionDelay { .. } => (*delayed, "messages delayed"),
         Fault::SlowDisk { .. } => (*delayed, "syncs delayed"),
-        Fault::Drop { .. } | Fault::Partition(_) => (*dropped, "messages lost"),
+        Fault::Drop { .. } | Fault::Partition(_) | Fault::RegionCut { .. } => (*dropped, "messages lost"),
         Fault::Duplicate { .. } => (*duplicated, "messages sent twice"),
         Fault::Reorder { .. } => (*reordered, "messages overtaken"),
         Fault::Pause { .. } => (*activations, "pauses"),
@@ -199,6 +199,7 @@ fn sides<'a>(fault: &Fault, evidence: &'a [Evidence]) -> Vec<Vec<&'a Evidence>> 
                 vec![others(one, other), others(other, one)]
             }
         },
+        Fault::RegionDelay { .. } | Fault::RegionCut { .. } => vec![evidence.iter().collect()],
         Fault::Pause { node, .. }
         | Fault::Crash { node, .. }
         | Fault::Wipe { node, .. }

@@ -189,6 +189,7 @@ impl Asked<'_> {
         let (target, request_id, is_retry) = (&self.target, write.request_id.clone(), write.is_retry);
         let (bucket, key, options) = (target.bucket.clone(), target.key.clone(), Some(target.options));
         let (intent, ttl_ms, head) = (intent.into(), target.ttl_ms, self.head.clone());
+        let wait_for = target.wait_for.clone();
         let written = if self.call == Call::Put {
             let put = v1::PutRequest {
                 bucket,
@@ -201,10 +202,11 @@ impl Asked<'_> {
                 options,
                 ttl_ms,
                 is_import: false,
+                wait_for,
             };
             self.kv.put(info(head), put).await
         } else {
-            let delete = v1::DeleteRequest { bucket, key, context, intent, request_id, is_retry, options };
+            let delete = v1::DeleteRequest { bucket, key, context, intent, request_id, is_retry, options, wait_for };
             self.kv.delete(info(head), delete).await
         };
         written.map_err(Problem::from)
@@ -254,10 +256,20 @@ impl Asked<'_> {
         let changes = if clear { Vec::new() } else { json::Update::parse(&text).map_err(wrong)? };
         drop(text);
         let name = key(&self.target);
-        let Target { bucket, key, options, ttl_ms, .. } = self.target;
+        let Target { bucket, key, options, ttl_ms, wait_for, .. } = self.target;
         let options = Some(options);
-        let update =
-            v1::UpdateRequest { bucket, key, changes, clear, request_id, is_retry, options, ttl_ms, redis: None };
+        let update = v1::UpdateRequest {
+            bucket,
+            key,
+            changes,
+            clear,
+            request_id,
+            is_retry,
+            options,
+            ttl_ms,
+            redis: None,
+            wait_for,
+        };
         let written = self.kv.update(info(self.head), update).await?;
         Ok(match clear && !self.wants_json {
             true => StatusCode::NO_CONTENT.into_response(),

@@ -4,7 +4,7 @@ use axum::http::Method;
 
 use super::Header::{self, Context, IdempotencyKey, IfMatch, IfNoneMatch, Retry, Since};
 use super::Parameter::{
-    self, Base64, Format, Limit, MaxAge, Mode, PageToken, Prefix, R, Timeout, Ttl, Values, W, Wait,
+    self, Base64, Format, Limit, MaxAge, Mode, PageToken, Prefix, R, Timeout, Ttl, Values, W, Wait, WaitFor,
 };
 
 const KEYS: &str = "/v1/buckets/{bucket}/keys";
@@ -13,8 +13,8 @@ const MAP: &str = "/v1/buckets/{bucket}/maps/{key}";
 const REDIS: &str = "/v1/buckets/{bucket}/redis/{key}";
 
 const READS: &[Parameter] = &[R, Mode, MaxAge, Timeout, Base64, Format, Wait];
-const WRITES: &[Parameter] = &[R, W, Ttl, Timeout, Base64, Format];
-const DELETES: &[Parameter] = &[R, W, Timeout, Base64, Format];
+const WRITES: &[Parameter] = &[R, W, Ttl, Timeout, WaitFor, Base64, Format];
+const DELETES: &[Parameter] = &[R, W, Timeout, WaitFor, Base64, Format];
 
 /// All routes, with those of one path together. Each `GET` also answers `HEAD`.
 pub static OPERATIONS: [Operation; 9] = [

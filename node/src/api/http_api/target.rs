@@ -30,6 +30,7 @@ pub enum Parameter {
     Base64,
     Format,
     Wait,
+    WaitFor,
 }
 
 /// What the path and the query say. What they leave out has the default of gRPC.
@@ -48,6 +49,7 @@ pub struct Target {
     /// `None` leaves the form of the answer to the header `Accept`.
     pub wants_json: Option<bool>,
     pub wait_ms: u32,
+    pub wait_for: Vec<String>,
     is_bucket_base64: bool,
     is_key_base64: bool,
 }
@@ -69,6 +71,7 @@ impl Parameter {
             Parameter::Base64 => "base64",
             Parameter::Format => "format",
             Parameter::Wait => "wait",
+            Parameter::WaitFor => "waitFor",
         }
     }
 }
@@ -124,6 +127,7 @@ impl Target {
             (Parameter::Timeout, _) => self.options.timeout_ms = short_span()?,
             (Parameter::MaxAge, _) => self.max_age_ms = short_span()?,
             (Parameter::Wait, _) => self.wait_ms = short_span()?,
+            (Parameter::WaitFor, _) => self.wait_for = text.split(',').map(str::to_owned).collect(),
             (Parameter::Format, "json" | "raw") => self.wants_json = Some(text == "json"),
             (Parameter::Format, _) => return Err(wrong("json or raw")),
             (Parameter::Ttl, "never") => self.ttl_ms = Some(0),

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use driftkv_core::config::Mode;
 use driftkv_core::effect::{Failure, Get, List, Listed, Put, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
-use driftkv_core::redis::{Allowance, Database, Frame, Outcome, SCRIPTS_MAX, STEPS_MAX, Snapshot, Step, Transaction};
+use driftkv_core::redis::{Database, Frame, Outcome, SCRIPTS_MAX, STEPS_MAX, Snapshot, Step, Transaction};
 use driftkv_proto::v1;
 use driftkv_wire::traceparent::Caller;
 use tokio::time::Instant;
@@ -96,7 +96,7 @@ impl Store<'_> {
     pub(super) async fn write(&self, key: &Bytes, transaction: &Transaction) -> Result<Vec<Frame>, Fault> {
         let put = Put::of_transaction(self.key(key), transaction, RequestId(0));
         // A plain `SET` at another owner could be lost to a `SET NX`, or leave a counter without its time to live.
-        let has_rivals = self.database.allow.iter().any(|allowance| *allowance != Allowance::ManyKeys);
+        let has_rivals = self.database.allow.iter().any(|allowance| allowance.depends_on_order());
         let put = if has_rivals { put.at_first_owner() } else { put };
         let attempt = |timeout_ms| Request::Put(Put { request: RequestId(rand::random()), timeout_ms, ..put.clone() });
         match self.repeat(|timeout_ms| self.ask(attempt(timeout_ms))).await? {

@@ -44,6 +44,7 @@ pub(super) struct RawFault {
     pub down: Option<Text>,
     pub after: Option<Text>,
     pub by: Option<Text>,
+    pub region: Option<Text>,
 }
 
 impl RawExperiment {
@@ -93,6 +94,7 @@ impl RawFault {
             ("down", text(&self.down)),
             ("after", text(&self.after)),
             ("by", text(&self.by)),
+            ("region", text(&self.region)),
         ];
         fields.into_iter().filter_map(|(name, place)| Some((name, place?))).collect()
     }

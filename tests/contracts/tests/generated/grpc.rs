@@ -12,7 +12,7 @@ use prost_types::{
 use crate::markdown::{Page, code, lines, link, prose, table};
 
 /// The files in the order of their readers: applications, operators, and the nodes themselves.
-const FILES: [&str; 3] = ["kv.proto", "admin.proto", "peer.proto"];
+const FILES: [&str; 4] = ["kv.proto", "admin.proto", "peer.proto", "region.proto"];
 
 // The numbers of the fields of a file in `google/protobuf/descriptor.proto`.
 const MESSAGES: i32 = 4;

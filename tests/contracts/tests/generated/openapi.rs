@@ -104,6 +104,10 @@ fn parameter(parameter: Parameter) -> Value {
             json!({"type": "string", "pattern": format!("^(never|{SPAN})$")}),
         ),
         Parameter::Timeout => ("The time limit, such as `500ms`. The default is that of the node.", span),
+        Parameter::WaitFor => (
+            "Other regions, separated by commas, that must have the write before it is answered.",
+            json!({"type": "string"}),
+        ),
         Parameter::Prefix => ("Lists only keys that begin with these bytes.", json!({"type": "string"})),
         Parameter::Limit => {
             ("The most keys of a page.", json!({"type": "integer", "minimum": 1, "maximum": 10_000, "default": 1_000}))

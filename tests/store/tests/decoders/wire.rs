@@ -26,6 +26,7 @@ fn requests() -> Vec<Bytes> {
     };
     let put = v1::PutRequest {
         is_import: false,
+        wait_for: vec!["us".to_owned()],
         ttl_ms: Some(5),
         bucket: "b".to_owned(),
         key: Bytes::from_static(b"k"),
