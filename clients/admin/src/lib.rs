@@ -11,6 +11,7 @@
 //! - [`RecordKind`] and [`ring`]: where a key lives
 //! - [`inspect`]: what each node holds of a key
 //! - [`buckets`] and [`damage`]: what the members store, and what they have damaged
+//! - [`regions`]: the other regions, their backlogs, and what to order
 //!
 //! Invariants: nothing here prints, and no token lives in a global.
 //! Not here: finding the nodes, and advice for people (`cli`).
@@ -25,6 +26,7 @@ pub mod inspect;
 mod kind;
 pub mod membership;
 mod refusal;
+pub mod regions;
 pub mod ring;
 pub mod settle;
 pub mod view;

@@ -1,0 +1,191 @@
+//! Decides whether all that was acknowledged before some moment has reached another region, and whether a region can
+//! be given up without loss. All times count from that moment.
+//!
+//! A write that only a hint holds is not pending yet. It becomes pending, with a new age, when the hint is handed over.
+//! So the hints must be gone first, and only the ages that are seen afterwards prove anything.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use driftkv_proto::v1::{Layout, RegionProgress, StatusReply};
+
+use super::summary::{FIRST_ANSWER_MS, State, reports, summary, view_of};
+use super::{buckets_with, named};
+
+/// Why it is too early. Nothing is wrong with the caller, which should look again later.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "each variant has its sentence")]
+pub enum Obstacle {
+    #[error("no bucket is declared with it")]
+    NothingShared,
+    #[error("the bucket {bucket} is not linked with it yet")]
+    NotLinked { bucket: String },
+    #[error("the member {node} does not report its backlog")]
+    MemberSilent { node: String },
+    #[error("partitions are moving between the members")]
+    Moving,
+    #[error("{node} still holds {hints} hints for other members")]
+    Hints { node: String, hints: u64 },
+    #[error("the backlogs have not been looked at since the hints were handed over")]
+    Unconfirmed,
+    #[error("{node} has {keys} pending keys for it, and {partitions} partitions in a full sync")]
+    Sending { node: String, keys: u64, partitions: u32 },
+    #[error("only {reported} of its nodes have reported their backlog lately")]
+    Unreported { reported: usize },
+    #[error("its node {node} has {keys} pending keys, {partitions} partitions in a full sync and {hints} hints")]
+    Receiving { node: String, keys: u64, partitions: u32, hints: u64 },
+}
+
+/// Whether a region may be given up now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum GiveUp {
+    /// Nothing is exchanged with it, so waiting would not help. What it has not sent is lost.
+    AtOnce,
+    /// Both backlogs have drained.
+    Drained,
+    /// It still answers, and writes are on their way.
+    Wait(Obstacle),
+}
+
+/// Follows, over several looks, the writes that were acknowledged before the caller began to wait.
+#[derive(Clone, Debug)]
+pub struct Arrival {
+    region: String,
+    layout_version: u64,
+    /// The members that have been seen without hints under that layout.
+    without_hints: BTreeSet<u64>,
+    /// When the last of them was.
+    hints_gone_at: Option<Duration>,
+}
+
+impl Arrival {
+    /// Begins to wait for `region`.
+    pub fn new(region: &str) -> Arrival {
+        Arrival { region: region.to_owned(), layout_version: 0, without_hints: BTreeSet::new(), hints_gone_at: None }
+    }
+
+    /// Takes one look at the `members`, which were asked at `asked_at` and had all answered at `answered_at`. It takes
+    /// at least two looks until all has arrived.
+    ///
+    /// Errors: what it still waits for.
+    pub fn look(
+        &mut self,
+        layout: &Layout,
+        members: &[&StatusReply],
+        asked_at: Duration,
+        answered_at: Duration,
+    ) -> Result<(), Obstacle> {
+        let buckets = buckets_with(layout, &self.region);
+        if let Some((bucket, _)) = buckets.iter().find(|(_, is_linked)| !is_linked) {
+            return Err(Obstacle::NotLinked { bucket: (*bucket).to_owned() });
+        }
+        if buckets.is_empty() {
+            return Err(Obstacle::NothingShared);
+        }
+        self.look_at_linked(layout, members, asked_at, answered_at)
+    }
+
+    /// Does the same as [`Arrival::look`], and also looks at the backlog of the other region.
+    pub fn look_to_give_up(
+        &mut self,
+        layout: &Layout,
+        members: &[&StatusReply],
+        asked_at: Duration,
+        answered_at: Duration,
+    ) -> GiveUp {
+        let ours = self.look_at_linked(layout, members, asked_at, answered_at);
+        verdict(layout, members, &self.region, asked_at, ours)
+    }
+
+    fn look_at_linked(
+        &mut self,
+        layout: &Layout,
+        members: &[&StatusReply],
+        asked_at: Duration,
+        answered_at: Duration,
+    ) -> Result<(), Obstacle> {
+        if layout.version != self.layout_version {
+            *self = Arrival { layout_version: layout.version, ..Arrival::new(&self.region) };
+        }
+        let backlogs = backlogs(layout, members, &self.region)?;
+        if let Some(gone_at) = self.hints_gone_at {
+            return all_younger(&backlogs, asked_at.saturating_sub(gone_at));
+        }
+        self.without_hints.extend(backlogs.iter().filter(|(_, it)| it.hints == 0).map(|(it, _)| it.incarnation));
+        no_hints(backlogs.iter().filter(|(member, _)| !self.without_hints.contains(&member.incarnation)))?;
+        self.hints_gone_at = Some(answered_at);
+        Err(Obstacle::Unconfirmed)
+    }
+}
+
+/// Whether `region` may be given up, for a caller that remembers only how long it has `waited`. Unlike
+/// [`Arrival::look_to_give_up`], it takes a write whose hint was handed over meanwhile for a new write.
+pub fn may_give_up(layout: &Layout, members: &[&StatusReply], region: &str, waited: Duration) -> GiveUp {
+    let ours = backlogs(layout, members, region)
+        .and_then(|backlogs| no_hints(backlogs.iter()).and_then(|()| all_younger(&backlogs, waited)));
+    verdict(layout, members, region, waited, ours)
+}
+
+fn verdict(
+    layout: &Layout,
+    members: &[&StatusReply],
+    region: &str,
+    waited: Duration,
+    ours: Result<(), Obstacle>,
+) -> GiveUp {
+    let is_linked = named(layout, region).is_some() && buckets_with(layout, region).iter().any(|(_, it)| *it);
+    let summary = summary(members, region, layout.replication_factor);
+    // Members that have just started have not had the time to reach it.
+    let is_cut_off = summary.as_ref().is_some_and(|it| {
+        it.state == State::Refused || (it.state == State::Unreachable && it.silent_ms >= FIRST_ANSWER_MS)
+    });
+    if !is_linked || is_cut_off {
+        return GiveUp::AtOnce;
+    }
+    let round_trip = Duration::from_millis(summary.and_then(|it| it.round_trip_ms).unwrap_or(0));
+    let both = ours.and_then(|()| theirs_empty(members, region, waited.saturating_sub(round_trip)));
+    both.map_or_else(GiveUp::Wait, |()| GiveUp::Drained)
+}
+
+type MemberBacklog<'a> = (&'a StatusReply, &'a RegionProgress);
+
+/// The backlog of every member. One with an older layout may not have begun a full sync that this layout demands.
+fn backlogs<'a>(layout: &Layout, members: &[&'a StatusReply], name: &str) -> Result<Vec<MemberBacklog<'a>>, Obstacle> {
+    if layout.slots_left > 0 || !layout.moves.is_empty() {
+        return Err(Obstacle::Moving);
+    }
+    let backlog_of = |incarnation: u64| {
+        let member = *members.iter().find(|it| it.incarnation == incarnation && it.layout_version >= layout.version)?;
+        Some((member, view_of(member, name)?.sending.as_ref()?))
+    };
+    let silent = |node: &String| Obstacle::MemberSilent { node: node.clone() };
+    layout.members.iter().map(|member| backlog_of(member.incarnation).ok_or_else(|| silent(&member.name))).collect()
+}
+
+fn no_hints<'a>(mut backlogs: impl Iterator<Item = &'a MemberBacklog<'a>>) -> Result<(), Obstacle> {
+    let holder = backlogs.find(|(_, backlog)| backlog.hints > 0);
+    holder.map_or(Ok(()), |(member, backlog)| Err(Obstacle::Hints { node: member.name.clone(), hints: backlog.hints }))
+}
+
+fn all_younger(backlogs: &[MemberBacklog<'_>], age: Duration) -> Result<(), Obstacle> {
+    let is_old = |backlog: &RegionProgress| !is_empty(backlog) && Duration::from_millis(backlog.oldest_ms) >= age;
+    let Some((member, backlog)) = backlogs.iter().find(|(_, backlog)| is_old(backlog)) else { return Ok(()) };
+    let (keys, partitions) = (backlog.keys_pending, backlog.partitions_syncing);
+    Err(Obstacle::Sending { node: member.name.clone(), keys, partitions })
+}
+
+/// Only reports that are younger than `age` count.
+fn theirs_empty(members: &[&StatusReply], region: &str, age: Duration) -> Result<(), Obstacle> {
+    let fresh = reports(members, region).into_iter().filter(|(_, age_ms)| Duration::from_millis(*age_ms) < age);
+    let fresh: Vec<&RegionProgress> = fresh.map(|(progress, _)| progress).collect();
+    if let Some(busy) = fresh.iter().find(|progress| !is_empty(progress) || progress.hints > 0) {
+        let (keys, partitions, hints) = (busy.keys_pending, busy.partitions_syncing, busy.hints);
+        return Err(Obstacle::Receiving { node: busy.node.clone(), keys, partitions, hints });
+    }
+    let is_complete = !fresh.is_empty() && fresh.iter().all(|progress| progress.members as usize <= fresh.len());
+    if is_complete { Ok(()) } else { Err(Obstacle::Unreported { reported: fresh.len() }) }
+}
+
+fn is_empty(backlog: &RegionProgress) -> bool {
+    backlog.keys_pending == 0 && backlog.partitions_syncing == 0
+}

@@ -1,0 +1,153 @@
+//! The rules for regions, on a cluster `eu` of three members that shares `carts` with `us`.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use driftkv_proto::v1::{Member, RegionProgress, RegionReport, RegionStatus, StatusReply};
+
+use super::*;
+
+const US: &[u8] = &[7; 16];
+
+fn declared() -> Declaration {
+    Declaration {
+        name: "eu".to_owned(),
+        addresses: [("us".to_owned(), "kv:7400".to_owned())].into(),
+        buckets: [("carts".to_owned(), ["us".to_owned()].into())].into(),
+    }
+}
+
+fn linked() -> Layout {
+    let mut wire = to_wire(&declared());
+    wire.regions[0].cluster_id = Bytes::from_static(US);
+    wire.buckets[0].linked = vec!["us".to_owned()];
+    let members = (0..3).map(|at| Member { incarnation: at, name: format!("n{at}"), ..Member::default() }).collect();
+    Layout { version: 4, replication_factor: 3, members, regions: Some(wire), ..Layout::default() }
+}
+
+/// Three members with nothing pending, after `change` of what each of them knows of `us`.
+fn members(change: impl Fn(u64, &mut RegionStatus)) -> Vec<StatusReply> {
+    let member = |at: u64| {
+        let idle = |node: String| Some(RegionProgress { node, members: 3, ..RegionProgress::default() });
+        let mut us = RegionStatus { name: "us".to_owned(), is_linked: true, is_reachable: true, ..Default::default() };
+        us.sending = idle(format!("n{at}"));
+        us.receiving = vec![RegionReport { progress: idle(format!("u{at}")), age_ms: 500 }];
+        change(at, &mut us);
+        let name = format!("n{at}");
+        StatusReply { incarnation: at, name, layout_version: 4, regions: vec![us], ..StatusReply::default() }
+    };
+    (0..3).map(member).collect()
+}
+
+fn ours(us: &mut RegionStatus) -> &mut RegionProgress {
+    us.sending.as_mut().unwrap()
+}
+
+fn theirs(us: &mut RegionStatus) -> &mut RegionProgress {
+    us.receiving[0].progress.as_mut().unwrap()
+}
+
+fn summary_of(change: impl Fn(u64, &mut RegionStatus)) -> Summary {
+    summarize(&members(change).iter().collect::<Vec<_>>(), 3).remove(0)
+}
+
+fn look(arrival: &mut Arrival, layout: &Layout, members: &[StatusReply], second: u64) -> Result<(), Obstacle> {
+    let at = Duration::from_secs(second);
+    arrival.look(layout, &members.iter().collect::<Vec<_>>(), at, at)
+}
+
+fn give_up(members: &[StatusReply], waited_ms: u64) -> GiveUp {
+    may_give_up(&linked(), &members.iter().collect::<Vec<_>>(), "us", Duration::from_millis(waited_ms))
+}
+
+#[test]
+fn only_what_the_layout_lacks_is_ordered() {
+    assert_eq!(from_wire(&linked().regions.unwrap()), declared());
+    assert!(needs_order(&declared(), &Layout::default()) && !needs_order(&Declaration::default(), &Layout::default()));
+    assert!(!needs_order(&declared(), &linked()));
+    let (mut moved, mut more) = (declared(), declared());
+    moved.addresses.insert("us".to_owned(), "other:7400".to_owned());
+    more.buckets.insert("users".to_owned(), ["us".to_owned()].into());
+    assert!(needs_order(&moved, &linked()) && needs_order(&more, &linked()));
+}
+
+#[test]
+fn a_missing_entry_is_ordered_only_if_no_cluster_was_accepted_for_it() {
+    let alone = Declaration { name: "eu".to_owned(), ..Declaration::default() };
+    assert!(!needs_order(&alone, &linked()));
+    assert!(needs_order(&alone, &Layout { regions: Some(to_wire(&declared())), ..linked() }));
+}
+
+#[test]
+fn the_worst_state_counts() {
+    let state = |change: fn(u64, &mut RegionStatus)| summary_of(change).state;
+    assert_eq!(state(|_, _| {}), State::Current);
+    assert_eq!(state(|at, us| us.is_reachable = at == 0), State::Current);
+    assert_eq!(state(|_, us| ours(us).lag_ms = BEHIND_MS + 1), State::Behind);
+    assert_eq!(state(|_, us| theirs(us).partitions_syncing = 1), State::Behind);
+    assert_eq!(state(|_, us| us.receiving.clear()), State::Behind);
+    assert_eq!(state(|at, us| us.receiving.retain(|_| at == 0)), State::Behind);
+    assert_eq!(state(|at, us| theirs(us).is_filling = at == 1), State::Filling);
+    assert_eq!(state(|_, us| (us.is_linked, us.is_reachable) = (false, false)), State::Linking);
+    assert_eq!(
+        state(|_, us| (us.is_linked, us.is_reachable, us.silent_ms) = (false, false, 9_000)),
+        State::Unreachable
+    );
+    assert_eq!(state(|_, us| us.is_reachable = false), State::Unreachable);
+    assert_eq!(state(|at, us| us.is_refused = at == 2), State::Refused);
+}
+
+#[test]
+fn a_key_and_a_node_are_counted_once() {
+    let summary = summary_of(|at, us| {
+        (ours(us).keys_pending, ours(us).lag_ms) = (100, at);
+        (theirs(us).node, theirs(us).keys_pending, us.receiving[0].age_ms) = ("u0".to_owned(), 10 + at, 900 - at);
+    });
+    assert_eq!((summary.sending.keys, summary.sending.lag_ms), (100, 2));
+    assert_eq!(summary.receiving.map(|theirs| (theirs.nodes, theirs.keys)), Some((1, 12)));
+}
+
+#[test]
+fn ages_count_from_when_the_last_hint_was_gone() {
+    let (mut arrival, layout) = (Arrival::new("us"), linked());
+    let hinted = |holder: u64| members(move |at, us| ours(us).hints = u64::from(at == holder));
+    let busy = members(|_, us| (ours(us).keys_pending, ours(us).oldest_ms) = (5, 3_000));
+    assert_eq!(look(&mut arrival, &layout, &hinted(1), 0), Err(Obstacle::Hints { node: "n1".to_owned(), hints: 1 }));
+    assert_eq!(look(&mut arrival, &layout, &hinted(2), 10), Err(Obstacle::Unconfirmed));
+    assert!(matches!(look(&mut arrival, &layout, &busy, 13), Err(Obstacle::Sending { keys: 5, .. })));
+    assert_eq!(look(&mut arrival, &layout, &busy, 14), Ok(()));
+}
+
+#[test]
+fn nothing_has_arrived_while_a_member_a_move_or_a_link_is_missing() {
+    let (mut arrival, idle) = (Arrival::new("us"), members(|_, _| {}));
+    assert_eq!(look(&mut arrival, &linked(), &idle, 0), Err(Obstacle::Unconfirmed));
+    assert_eq!(look(&mut arrival, &linked(), &idle[..2], 1), Err(Obstacle::MemberSilent { node: "n2".to_owned() }));
+    assert_eq!(look(&mut arrival, &linked(), &idle, 1), Ok(()));
+    assert_eq!(look(&mut arrival, &Layout { slots_left: 1, ..linked() }, &idle, 2), Err(Obstacle::Moving));
+    let newer = Layout { version: 5, ..linked() };
+    assert!(matches!(look(&mut arrival, &newer, &idle, 3), Err(Obstacle::MemberSilent { .. })));
+    let unlinked = Layout { regions: Some(to_wire(&declared())), ..linked() };
+    assert_eq!(look(&mut arrival, &unlinked, &idle, 4), Err(Obstacle::NotLinked { bucket: "carts".to_owned() }));
+}
+
+#[test]
+fn a_region_that_answers_is_given_up_only_when_both_backlogs_have_drained() {
+    assert_eq!(give_up(&members(|_, _| {}), 2_000), GiveUp::Drained);
+    assert_eq!(give_up(&members(|_, _| {}), 400), GiveUp::Wait(Obstacle::Unreported { reported: 0 }));
+    let one_down = members(|at, us| us.receiving.retain(|_| at > 0));
+    assert_eq!(give_up(&one_down, 2_000), GiveUp::Wait(Obstacle::Unreported { reported: 2 }));
+    assert!(matches!(give_up(&members(|_, us| theirs(us).hints = 1), 2_000), GiveUp::Wait(Obstacle::Receiving { .. })));
+    let busy = members(|_, us| (ours(us).keys_pending, ours(us).oldest_ms) = (5, 3_000));
+    assert!(matches!(give_up(&busy, 2_000), GiveUp::Wait(Obstacle::Sending { .. })));
+    assert_eq!(give_up(&busy, 4_000), GiveUp::Drained);
+}
+
+#[test]
+fn a_silent_or_refused_region_is_given_up_at_once_but_not_by_members_that_have_just_started() {
+    assert_eq!(give_up(&members(|_, us| us.is_refused = true), 0), GiveUp::AtOnce);
+    assert_eq!(give_up(&members(|_, us| (us.is_reachable, us.silent_ms) = (false, 9_000))[..2], 0), GiveUp::AtOnce);
+    assert!(matches!(give_up(&members(|_, us| us.is_reachable = false), 0), GiveUp::Wait(_)));
+    assert!(matches!(give_up(&[], 9_000), GiveUp::Wait(_)));
+}
