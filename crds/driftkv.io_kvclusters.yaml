@@ -160,6 +160,20 @@ spec:
                       minimum: 1
                       nullable: true
                       type: integer
+                    regions:
+                      description: |-
+                        The other regions with which it is shared, at most four. Each of them must list all the others.
+                        A change replaces no pod. Sharing that has begun ends only when a region is given up.
+                      items:
+                        maxLength: 32
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: the name of a region must have only a-z and 0-9, with - only in between
+                          rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                      maxItems: 4
+                      type: array
+                      x-kubernetes-list-type: set
                     writeQuorum:
                       description: W for this bucket, at most `replicationFactor`.
                       maximum: 7
@@ -494,6 +508,7 @@ spec:
                             `Conditions`: writes such as `SET NX`, which two callers can win during faults.
                             `Scripts`: Lua scripts, which have both risks.
                             `ManyKeys`: writes of several keys, which are not atomic as a whole.
+                            `PerRegion`: the first three in a bucket that is shared, where each region decides alone.
                           items:
                             description: A kind of command that cannot always be exact.
                             enum:
@@ -501,7 +516,9 @@ spec:
                             - Conditions
                             - Scripts
                             - ManyKeys
+                            - PerRegion
                             type: string
+                          maxItems: 32
                           type: array
                         bucket:
                           description: The bucket that holds its keys, and gives it quorums, rights and a quota.
@@ -533,6 +550,92 @@ spec:
                 required:
                 - databases
                 type: object
+              region:
+                description: |-
+                  The name by which other regions know this cluster, such as eu.
+                  It cannot change once another region is known.
+                maxLength: 32
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: the name of a region must have only a-z and 0-9, with - only in between
+                  rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+              regions:
+                description: |-
+                  The other regions with which buckets can be shared, at most 16. A change replaces no pod.
+                  Removing an entry ends no sharing. Only its field `gone` does.
+                items:
+                  description: Another region, which is a cluster of its own.
+                  properties:
+                    address:
+                      description: >-
+                        The `host:port` that leads to the client port of any of its nodes, such as
+                        kv.us.example.com:7400.
+                      maxLength: 255
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: the address of a region must be HOST:PORT, such as kv.us.example.com:7400
+                        rule: >-
+                          self.matches(':([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$')
+                      - message: the address of a region must be HOST:PORT, such as kv.us.example.com:7400
+                        rule: "self.startsWith('[') ? self.contains(']:') && !self.contains('.') && isIP(self.substring(1, self.lastIndexOf(':') - 1)) : self.matches('^[-._A-Za-z0-9]+:[0-9]+$')"
+                    gone:
+                      description: |-
+                        The id of the cluster to give up for good, as `status.regions` shows it.
+                        If that cluster still answers, both backlogs drain first. The entry then waits for a new, empty cluster.
+                      maxLength: 32
+                      minLength: 32
+                      nullable: true
+                      type: string
+                      x-kubernetes-validations:
+                      - message: gone must be the cluster id of the region, which has 32 hexadecimal digits
+                        rule: self.matches('^[0-9a-f]{32}$')
+                    name:
+                      description: Its name, which is the `spec.region` of that cluster.
+                      maxLength: 32
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: the name of a region must have only a-z and 0-9, with - only in between
+                        rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                    secret:
+                      description: |-
+                        The Secret with the `ca.crt` of that region and the `token` that it gives to this one.
+                        `kubectl driftkv region secret` prints it there. Only a region without security needs none.
+                      maxLength: 253
+                      minLength: 1
+                      nullable: true
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          the secret of a region must be the name of a Secret (a-z and 0-9, with - and .
+                          only in between)
+                        rule: >-
+                          self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                    tokens:
+                      description: |-
+                        The numbers of the valid tokens that this cluster gives to that region, at most four. The first token is 1.
+                        A token whose number is removed is revoked. A list that lacks a successor of the newest token changes nothing.
+                      items:
+                        maximum: 4294967295
+                        minimum: 1
+                        type: integer
+                      maxItems: 4
+                      type: array
+                      x-kubernetes-validations:
+                      - message: the tokens of a region have a number twice
+                        rule: self.all(number, self.exists_one(other, other == number))
+                  required:
+                  - address
+                  - name
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               replicas:
                 description: |-
                   The number of nodes, from 1 to 1024.
@@ -995,6 +1098,24 @@ spec:
                 a bucket can only have a defaultTtl and quotas if mode is Leader, because the
                 leader orders all writes and asks a majority
               rule: "!has(self.buckets) || self.buckets.all(bucket, self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum)))"
+            - fieldPath: .region
+              message: a cluster with a leader cannot share buckets with other regions
+              rule: "!has(self.region) || self.mode != 'Leader'"
+            - fieldPath: .region
+              message: a cluster that names other regions needs a name of its own, such as eu
+              rule: has(self.region) || !has(self.regions) || size(self.regions) == 0
+            - fieldPath: .regions
+              message: regions has the name of this region, but lists only the other ones
+              rule: "!has(self.region) || !has(self.regions) || self.regions.all(other, other.name != self.region)"
+            - fieldPath: .buckets
+              message: each region of a bucket must be another region that spec.regions declares
+              rule: "!has(self.buckets) || self.buckets.all(bucket, !has(bucket.regions) || bucket.regions.all(name, has(self.regions) && self.regions.exists(other, other.name == name)))"
+            - fieldPath: .redis
+              message: >-
+                a Redis database whose bucket is shared needs PerRegion besides Counters,
+                Conditions or Scripts, because they are exact in one region at most. Add PerRegion to
+                what it allows, and keep locks in a database that is not shared.
+              rule: "!has(self.regions) || !has(self.redis) || !has(self.buckets) || self.redis.databases.all(database, 'PerRegion' in database.allow || !database.allow.exists(word, word in ['Counters', 'Conditions', 'Scripts']) || !self.buckets.exists(bucket, has(bucket.regions) && size(bucket.regions) > 0 && bucket.name == database.bucket))"
           status:
             default: {}
             description: What the operator last saw of the cluster.

@@ -21,6 +21,7 @@
 
 mod certificates;
 mod redis;
+mod regions;
 #[cfg(test)]
 mod tests;
 
@@ -34,6 +35,7 @@ use serde::{Deserialize, Serialize};
 use crate::spec::{MaxBytes, SecurityMode, SecuritySpec, UserSpec};
 use certificates::{Authority, Certificate, NodeCertificate};
 pub use redis::{REDIS_URL, RedisEndpoint};
+pub use regions::{Regions, calling_files};
 
 /// The name of the file, or of the key in the Secret, that holds [`ClusterCredentials::to_text`].
 pub const KEYS_FILE: &str = "keys.json";
@@ -59,6 +61,9 @@ pub struct ClusterCredentials {
     node: NodeCertificate,
     page_key: String,
     users: Vec<Holder>,
+    /// The other regions, by their own names. Without any, earlier releases can still read the credentials.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    regions: Vec<Holder>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,6 +131,18 @@ impl ClusterCredentials {
         now: u64,
         reports: &[Report],
     ) -> Result<ClusterCredentials, CredentialsError> {
+        ClusterCredentials::next_with_regions(last, spec, Regions::default(), hosts, now, reports)
+    }
+
+    /// Like [`ClusterCredentials::next`], which leaves the tokens of other regions as they are.
+    pub fn next_with_regions(
+        last: Option<&ClusterCredentials>,
+        spec: &SecuritySpec,
+        regions: Regions<'_>,
+        hosts: &[String],
+        now: u64,
+        reports: &[Report],
+    ) -> Result<ClusterCredentials, CredentialsError> {
         let names = certificates::names(hosts.iter().chain(&spec.names));
         let mut credentials = match last {
             Some(last) => last.clone(),
@@ -137,6 +154,7 @@ impl ClusterCredentials {
             return credentials.renewed(now);
         }
         credentials.users = spec.users.iter().map(|user| credentials.holder(user)).collect();
+        credentials.follow_regions(regions);
         if credentials.leaving_ca.is_some() {
             credentials.leaving_ca.take_if(|_| was_confirmed);
         } else if spec.ca_generation > credentials.ca_generation
@@ -150,7 +168,7 @@ impl ClusterCredentials {
         }
         credentials = credentials.renewed(now)?;
         if credentials.awaited(reports).is_empty() && reports.iter().all(|report| report.has_folder) {
-            credentials.users.iter_mut().for_each(Holder::give_newest);
+            credentials.users.iter_mut().chain(&mut credentials.regions).for_each(Holder::give_newest);
         }
         Ok(credentials)
     }
@@ -182,6 +200,7 @@ impl ClusterCredentials {
             bridges: Vec::new(),
             page_key: secret(),
             users: Vec::new(),
+            regions: Vec::new(),
         })
     }
 
@@ -201,16 +220,7 @@ impl ClusterCredentials {
     }
 
     fn holder(&self, user: &UserSpec) -> Holder {
-        let known = self.users.iter().find(|holder| holder.name == user.name);
-        let token = |number| known.and_then(|known| known.tokens.get(number)).cloned().unwrap_or_else(secret);
-        let tokens = user.tokens.iter().map(|number| (*number, token(number))).collect();
-        let UserSpec { name, read, write, max_keys, max_bytes, .. } = user.clone();
-        let (given, max_bytes) = (known.and_then(|known| known.given), max_bytes.and_then(|size| size.bytes()));
-        let mut holder = Holder { name, read, write, tokens, given, max_keys, max_bytes };
-        if holder.given.is_some_and(|given| !holder.tokens.contains_key(&given)) {
-            holder.give_newest();
-        }
-        holder
+        Holder::next(self.users.iter().find(|holder| holder.name == user.name), user)
     }
 
     fn replace_ca(&mut self, now: u64) -> Result<(), CredentialsError> {
@@ -278,7 +288,7 @@ impl ClusterCredentials {
     /// The folder of the nodes.
     pub fn node_files(&self) -> Files {
         let mode = if self.mode == SecurityMode::Required { Mode::Required } else { Mode::Optional };
-        let users = self.users.iter().map(Holder::for_nodes).collect();
+        let users = self.users.iter().map(Holder::for_nodes).chain(self.region_users()).collect();
         // JSON is YAML, and its writer cannot fail on these types.
         let access = serde_json::to_string_pretty(&Access { mode, page_key: self.page_key.clone(), users });
         let chain = [&self.node.certificate].into_iter().chain(&self.bridges).map(|link| link.pem.as_str());
@@ -319,6 +329,19 @@ impl ClusterCredentials {
 }
 
 impl Holder {
+    /// Keeps those tokens of `known` that `user` still names, and makes the missing ones.
+    fn next(known: Option<&Holder>, user: &UserSpec) -> Holder {
+        let token = |number| known.and_then(|known| known.tokens.get(number)).cloned().unwrap_or_else(secret);
+        let tokens = user.tokens.iter().map(|number| (*number, token(number))).collect();
+        let UserSpec { name, read, write, max_keys, max_bytes, .. } = user.clone();
+        let (given, max_bytes) = (known.and_then(|known| known.given), max_bytes.and_then(|size| size.bytes()));
+        let mut holder = Holder { name, read, write, tokens, given, max_keys, max_bytes };
+        if holder.given.is_some_and(|given| !holder.tokens.contains_key(&given)) {
+            holder.give_newest();
+        }
+        holder
+    }
+
     fn give_newest(&mut self) {
         self.given = self.tokens.keys().next_back().copied();
     }

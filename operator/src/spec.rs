@@ -23,6 +23,7 @@ mod limits;
 mod pods;
 pub(crate) mod quota;
 mod redis;
+mod regions;
 mod resources;
 mod security;
 mod storage;
@@ -35,6 +36,7 @@ pub use limits::LimitsSpec;
 pub use pods::{Effect, Matching, PodsSpec, PullSecret, Toleration};
 pub use quota::MaxBytes;
 pub use redis::{Allowance, DatabaseSpec, RedisSpec};
+pub use regions::RegionSpec;
 pub use resources::{Claim, Resources};
 pub use security::{SecurityMode, SecuritySpec, UserSpec};
 pub use storage::StorageSpec;
@@ -121,7 +123,16 @@ pub const KIND: &str = "KVCluster";
     x_kube(validation = Rule::new("!has(self.redis) || self.redis.databases.all(database, size(bytes(database.bucket)) <= self.limits.keyBytesMax)")
         .message("the bucket of a database must have at most limits.keyBytesMax bytes").field_path(".redis")),
     x_kube(validation = buckets::each("self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum))")
-        .message("a bucket can only have a defaultTtl and quotas if mode is Leader, because the leader orders all writes and asks a majority"))
+        .message("a bucket can only have a defaultTtl and quotas if mode is Leader, because the leader orders all writes and asks a majority")),
+    x_kube(validation = Rule::new("!has(self.region) || self.mode != 'Leader'")
+        .message("a cluster with a leader cannot share buckets with other regions").field_path(".region")),
+    x_kube(validation = Rule::new("has(self.region) || !has(self.regions) || size(self.regions) == 0")
+        .message("a cluster that names other regions needs a name of its own, such as eu").field_path(".region")),
+    x_kube(validation = Rule::new("!has(self.region) || !has(self.regions) || self.regions.all(other, other.name != self.region)")
+        .message("regions has the name of this region, but lists only the other ones").field_path(".regions")),
+    x_kube(validation = buckets::each("!has(bucket.regions) || bucket.regions.all(name, has(self.regions) && self.regions.exists(other, other.name == name))")
+        .message("each region of a bucket must be another region that spec.regions declares")),
+    x_kube(validation = regions::per_region_rule())
 )]
 pub struct KVClusterSpec {
     /// Who orders the writes.
@@ -214,6 +225,20 @@ pub struct KVClusterSpec {
         x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))
     )]
     pub buckets: Vec<BucketSpec>,
+    /// The name by which other regions know this cluster, such as eu.
+    /// It cannot change once another region is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(length(min = 1, max = 32)), x_kube(validation = regions::name_rule()))]
+    pub region: Option<String>,
+    /// The other regions with which buckets can be shared, at most 16. A change replaces no pod.
+    /// Removing an entry ends no sharing. Only its field `gone` does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(max = 16)),
+        x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))
+    )]
+    pub regions: Vec<RegionSpec>,
     /// The Redis API on port 6379. Without it, that port is closed.
     /// A change replaces the pods one by one, and leaves the stored data as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -83,6 +83,16 @@ pub(super) fn is_endpoint(text: &str) -> bool {
     })
 }
 
+/// The `host:port` of another region.
+pub(super) fn is_address(text: &str) -> bool {
+    let Some((host, port)) = text.rsplit_once(':') else { return false };
+    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(literal) => literal.contains(':') && !literal.contains('.') && is_host(literal),
+        None => !host.is_empty() && host.chars().all(|letter| is_high_or_low(letter) || "-._".contains(letter)),
+    };
+    is_host && !port.starts_with(['0', '+']) && port.parse::<u16>().is_ok()
+}
+
 /// Whether `text` has the form of a time of cron. Only the operator reads its fields.
 pub(super) fn is_schedule(text: &str) -> bool {
     let is_word = |word: &str| !word.is_empty() && word.bytes().all(|letter| letter.is_ascii_lowercase());

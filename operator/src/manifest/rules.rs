@@ -19,6 +19,8 @@ use crate::spec::{
     Resources, SecuritySpec, Toleration, TracingSpec, UserSpec, advice_for_few_nodes, quota,
 };
 
+mod regions;
+
 /// How a manifest says what `--ttl never` says.
 pub(super) const NO_TTL: &str = "leave the field out if values should never expire";
 
@@ -58,6 +60,7 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
     );
     problems.buckets(spec);
     problems.redis(spec);
+    problems.regions(spec);
     problems.storage(spec);
     problems.backups(spec.backups.as_ref());
     problems.security(spec.security.as_ref());
@@ -154,6 +157,7 @@ impl Problems {
             // The rules of the nodes report an empty name.
             let bucket = Some(database.bucket.as_str()).filter(|bucket| !bucket.is_empty());
             self.text(&format!("spec.redis.databases[{index}].bucket"), bucket, 128, is_bucket, BUCKET_ALLOWED);
+            self.count(&format!("spec.redis.databases[{index}].allow"), database.allow.len(), TEXTS_MAX);
         }
         let checked = Databases::new(databases.iter().map(DatabaseSpec::for_rules).collect(), &spec.into());
         self.0.extend(checked.err().into_iter().flatten().map(|error| format!("spec.{error}")));

@@ -55,6 +55,11 @@ pub struct BucketSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(schema_with = "super::quota::schema"))]
     pub max_bytes: Option<MaxBytes>,
+    /// The other regions with which it is shared, at most four. Each of them must list all the others.
+    /// A change replaces no pod. Sharing that has begun ends only when a region is given up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "crd", schemars(schema_with = "super::regions::sharers"))]
+    pub regions: Vec<String>,
 }
 
 /// What becomes of concurrent puts to one key.

@@ -48,6 +48,8 @@ pub struct DatabaseSpec {
     /// `Conditions`: writes such as `SET NX`, which two callers can win during faults.
     /// `Scripts`: Lua scripts, which have both risks.
     /// `ManyKeys`: writes of several keys, which are not atomic as a whole.
+    /// `PerRegion`: the first three in a bucket that is shared, where each region decides alone.
+    #[cfg_attr(feature = "crd", schemars(length(max = 32)))]
     pub allow: Vec<Allowance>,
 }
 
@@ -60,6 +62,7 @@ pub enum Allowance {
     Conditions,
     Scripts,
     ManyKeys,
+    PerRegion,
 }
 
 impl DatabaseSpec {
@@ -82,6 +85,7 @@ impl From<Allowance> for redis::Allowance {
             Allowance::Conditions => redis::Allowance::Conditions,
             Allowance::Scripts => redis::Allowance::Scripts,
             Allowance::ManyKeys => redis::Allowance::ManyKeys,
+            Allowance::PerRegion => redis::Allowance::PerRegion,
         }
     }
 }

@@ -226,7 +226,7 @@ pub(super) fn securing(credentials: &ClusterCredentials, seen: &Seen<'_>) -> Sec
     }
 }
 
-/// The users as the nodes are told of them.
+/// The users as the nodes are told of them, with those of other regions.
 pub(super) fn users(credentials: &ClusterCredentials) -> Vec<User> {
     let access = credentials.node_files().get(ACCESS).and_then(|text| serde_json::from_str::<Access>(text).ok());
     access.map(|access| access.users).unwrap_or_default()

@@ -86,6 +86,7 @@ fn written(schema: &Value, path: &[String], value: &str) -> String {
         "replicas" => "replicas: 7, ".to_owned(),
         "otlpEndpoint" => "otlpEndpoint: 'http://c:1', ".to_owned(),
         "number" => "number: 0, ".to_owned(),
+        "address" => "address: 'c:1', ".to_owned(),
         "allow" => "allow: [], ".to_owned(),
         "schedule" => "schedule: '@daily', ".to_owned(),
         text => format!("{text}: a, "),
@@ -100,7 +101,15 @@ fn written(schema: &Value, path: &[String], value: &str) -> String {
 }
 
 fn parse(schema: &Value, path: &[String], value: &str) -> Result<(), ManifestError> {
-    let spec = written(schema, path, value);
+    // Other regions need a name for this one, and a bucket can name only those that are declared.
+    let more = match path.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
+        ["regions", ..] => "region: here, ".to_owned(),
+        ["buckets", _, "regions", _] if value.starts_with('"') => {
+            format!("region: here, regions: [{{name: {value}, address: 'c:1'}}], ")
+        }
+        _ => String::new(),
+    };
+    let spec = written(schema, path, value).replacen('{', &format!("{{{more}"), 1);
     let text = format!("apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {{name: a}}\nspec: {spec}\n");
     parse_manifest(&text, &text).map(drop)
 }
@@ -159,7 +168,12 @@ fn every_field_takes_the_types_that_the_crd_takes() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-const WORDS: [&str; 51] = [
+const WORDS: [&str; 56] = [
+    "kv.example.com:65535",
+    "kv:65536",
+    "kv:07400",
+    ":7400",
+    "::1:7400",
     "never",
     "never1s",
     "a*",
