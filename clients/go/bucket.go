@@ -122,7 +122,7 @@ func (b *Bucket) put(ctx context.Context, call call, value []byte, w write) erro
 		request := &pb.PutRequest{
 			Bucket: b.name, Key: []byte(call.target.key), Value: value,
 			Context: w.context, Intent: w.intent, TtlMs: w.ttlMs(call.settings),
-			RequestId: id, IsRetry: a.isRetry, Options: a.options(call.settings),
+			RequestId: id, IsRetry: a.isRetry, Options: a.options(call.settings), WaitFor: call.settings.waitFor,
 		}
 		if !call.isInSession() {
 			return unary(ctx, a, a.conn.kv.Put, request)
@@ -139,7 +139,7 @@ func (b *Bucket) delete(ctx context.Context, call call, w write) error {
 	_, err := retry(ctx, b.client, call, func(ctx context.Context, a attempt) (*pb.PutReply, *Error) {
 		request := &pb.DeleteRequest{
 			Bucket: b.name, Key: []byte(call.target.key), Context: w.context, Intent: w.intent,
-			RequestId: id, IsRetry: a.isRetry, Options: a.options(call.settings),
+			RequestId: id, IsRetry: a.isRetry, Options: a.options(call.settings), WaitFor: call.settings.waitFor,
 		}
 		if !call.isInSession() {
 			return unary(ctx, a, a.conn.kv.Delete, request)

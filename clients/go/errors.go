@@ -59,7 +59,7 @@ const (
 	ErrNoAnswer = Code(pb.ErrorCode_ERROR_CODE_UNSPECIFIED)
 	// ErrQuorumNotReached says that too few replicas could be reached.
 	ErrQuorumNotReached = Code(pb.ErrorCode_ERROR_CODE_QUORUM_NOT_REACHED)
-	// ErrDeadlineExceeded says that the node waited in vain for other nodes.
+	// ErrDeadlineExceeded says that the node waited in vain for other nodes, or for a region of [WithWaitFor].
 	ErrDeadlineExceeded = Code(pb.ErrorCode_ERROR_CODE_DEADLINE_EXCEEDED)
 	// ErrOverloaded says that the node has too many requests waiting.
 	ErrOverloaded = Code(pb.ErrorCode_ERROR_CODE_OVERLOADED)

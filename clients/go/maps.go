@@ -153,7 +153,7 @@ func (b *Bucket) updateMap(ctx context.Context, call call, changes []*pb.Change,
 	}
 	return retry(ctx, b.client, call, func(ctx context.Context, a attempt) (*pb.MapReply, *Error) {
 		request := &pb.UpdateRequest{
-			Bucket: b.name, Key: []byte(call.target.key), Changes: changes, Clear: isClear,
+			Bucket: b.name, Key: []byte(call.target.key), Changes: changes, Clear: isClear, WaitFor: call.settings.waitFor,
 			TtlMs: call.settings.ttlMs(), RequestId: id, IsRetry: a.isRetry, Options: a.options(call.settings),
 		}
 		if !call.isInSession() {

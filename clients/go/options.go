@@ -5,6 +5,7 @@ package driftkv
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -71,6 +72,7 @@ func (o Option) configure(c *config) { o(&c.defaults) }
 
 type settings struct {
 	r, w        int
+	waitFor     []string
 	mode        ReadMode
 	timeout     time.Duration
 	ttl         time.Duration
@@ -88,6 +90,15 @@ func WithR(replicas int) Option {
 // the cluster.
 func WithW(replicas int) Option {
 	return func(s *settings) { s.w = replicas }
+}
+
+// WithWaitFor makes a write return only when these other regions have it too. Without arguments, it
+// waits for none. A region that does not share the bucket is [ErrInvalidArgument], and nothing is
+// written. If the time runs out, the error matches [ErrDeadlineExceeded] and [ErrMaybeApplied].
+// What was written then stays, and reaches the regions later.
+func WithWaitFor(regions ...string) Option {
+	regions = slices.Clone(regions)
+	return func(s *settings) { s.waitFor = regions }
 }
 
 // WithReadMode sets how new the result of a read must be. Listings ignore it.
@@ -143,6 +154,8 @@ func (s *settings) check() error {
 	case s.hasTTL && s.ttl < time.Millisecond:
 		return invalid("the time to live is %v; it must be at least a millisecond, or driftkv.Forever; "+
 			"a bare number counts nanoseconds, so multiply it by a unit such as time.Second", s.ttl)
+	case slices.ContainsFunc(s.waitFor, func(name string) bool { return name == "" || !isVisibleASCII(name) }):
+		return invalid("the regions to wait for are %q; each must be the name of a region", s.waitFor)
 	case !isVisibleASCII(s.traceparent):
 		return invalid("%q is not a traceparent", s.traceparent)
 	}

@@ -93,7 +93,10 @@ func retry[Reply any](
 		}
 		if ctx.Err() != context.Canceled {
 			route.failed(failure)
-			c.judge(n, failure, wait, route.hasOthers)
+			// A node that has waited in vain for another region may be perfectly well.
+			if failure.Code != ErrDeadlineExceeded || !call.waitsForRegions() {
+				c.judge(n, failure, wait, route.hasOthers)
+			}
 		}
 		if !c.pause(ctx, jittered(pauseFirst, pauseMax, route.failures), call.deadline) {
 			break
@@ -143,6 +146,10 @@ func (c call) check() error {
 		return &Error{Code: ErrTooLarge, Message: fmt.Sprintf("the request has %d bytes, and no node takes more than %d", size, requestBytesMax)}
 	}
 	return c.settings.check()
+}
+
+func (c call) waitsForRegions() bool {
+	return c.target.isWrite && len(c.settings.waitFor) > 0
 }
 
 func (c call) bytes() int {

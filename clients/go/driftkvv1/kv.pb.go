@@ -1451,7 +1451,10 @@ type PutRequest struct {
 	TtlMs *uint64 `protobuf:"varint,9,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
 	// The value is from an export. ADD_SIBLING may then give the key eight times as many siblings as usual, because
 	// merges can exceed the limit.
-	IsImport      bool `protobuf:"varint,10,opt,name=is_import,json=isImport,proto3" json:"is_import,omitempty"`
+	IsImport bool `protobuf:"varint,10,opt,name=is_import,json=isImport,proto3" json:"is_import,omitempty"`
+	// Answer only when these other regions have the write too. They must share its bucket. If the time runs out, the write
+	// stays, and still reaches them later. The error is then DEADLINE_EXCEEDED with `maybe_applied`.
+	WaitFor       []string `protobuf:"bytes,11,rep,name=wait_for,json=waitFor,proto3" json:"wait_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1556,6 +1559,13 @@ func (x *PutRequest) GetIsImport() bool {
 	return false
 }
 
+func (x *PutRequest) GetWaitFor() []string {
+	if x != nil {
+		return x.WaitFor
+	}
+	return nil
+}
+
 type DeleteRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Bucket string                 `protobuf:"bytes,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
@@ -1567,6 +1577,7 @@ type DeleteRequest struct {
 	RequestId     []byte   `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`  // as in PutRequest
 	IsRetry       bool     `protobuf:"varint,6,opt,name=is_retry,json=isRetry,proto3" json:"is_retry,omitempty"`       // as in PutRequest
 	Options       *Options `protobuf:"bytes,7,opt,name=options,proto3" json:"options,omitempty"`
+	WaitFor       []string `protobuf:"bytes,8,rep,name=wait_for,json=waitFor,proto3" json:"wait_for,omitempty"` // as in PutRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1646,6 +1657,13 @@ func (x *DeleteRequest) GetIsRetry() bool {
 func (x *DeleteRequest) GetOptions() *Options {
 	if x != nil {
 		return x.Options
+	}
+	return nil
+}
+
+func (x *DeleteRequest) GetWaitFor() []string {
+	if x != nil {
+		return x.WaitFor
 	}
 	return nil
 }
@@ -1766,6 +1784,7 @@ type UpdateRequest struct {
 	TtlMs *uint64 `protobuf:"varint,8,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
 	// Writes the key of the Redis API instead of the map. `changes`, `clear` and `ttl_ms` must be empty then.
 	Redis         *RedisImport `protobuf:"bytes,9,opt,name=redis,proto3" json:"redis,omitempty"`
+	WaitFor       []string     `protobuf:"bytes,10,rep,name=wait_for,json=waitFor,proto3" json:"wait_for,omitempty"` // as in PutRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1859,6 +1878,13 @@ func (x *UpdateRequest) GetTtlMs() uint64 {
 func (x *UpdateRequest) GetRedis() *RedisImport {
 	if x != nil {
 		return x.Redis
+	}
+	return nil
+}
+
+func (x *UpdateRequest) GetWaitFor() []string {
+	if x != nil {
+		return x.WaitFor
 	}
 	return nil
 }
@@ -2836,7 +2862,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\tfallbacks\x18\x02 \x01(\rR\tfallbacks\x12\x16\n" +
 	"\x06strict\x18\x03 \x01(\bR\x06strict\x12\x1a\n" +
 	"\breplicas\x18\x04 \x01(\rR\breplicas\x12\x16\n" +
-	"\x06needed\x18\x05 \x01(\rR\x06needed\"\xbf\x02\n" +
+	"\x06needed\x18\x05 \x01(\rR\x06needed\"\xda\x02\n" +
 	"\n" +
 	"PutRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
@@ -2850,8 +2876,9 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\aoptions\x18\b \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\x12\x1a\n" +
 	"\x06ttl_ms\x18\t \x01(\x04H\x00R\x05ttlMs\x88\x01\x01\x12\x1b\n" +
 	"\tis_import\x18\n" +
-	" \x01(\bR\bisImportB\t\n" +
-	"\a_ttl_ms\"\xe8\x01\n" +
+	" \x01(\bR\bisImport\x12\x19\n" +
+	"\bwait_for\x18\v \x03(\tR\awaitForB\t\n" +
+	"\a_ttl_ms\"\x83\x02\n" +
 	"\rDeleteRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x18\n" +
@@ -2860,7 +2887,8 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\fR\trequestId\x12\x19\n" +
 	"\bis_retry\x18\x06 \x01(\bR\aisRetry\x12-\n" +
-	"\aoptions\x18\a \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\"\x95\x02\n" +
+	"\aoptions\x18\a \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\x12\x19\n" +
+	"\bwait_for\x18\b \x03(\tR\awaitFor\"\x95\x02\n" +
 	"\bPutReply\x12\x18\n" +
 	"\acontext\x18\x01 \x01(\fR\acontext\x12\x1a\n" +
 	"\bsiblings\x18\x02 \x01(\rR\bsiblings\x120\n" +
@@ -2871,7 +2899,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"request_id\x18\x05 \x01(\fR\trequestId\x12$\n" +
 	"\x02by\x18\x06 \x01(\v2\x14.driftkv.v1.AnswererR\x02by\x12%\n" +
 	"\x0elayout_version\x18\a \x01(\x04R\rlayoutVersion\x12\x14\n" +
-	"\x05nodes\x18\b \x03(\x06R\x05nodes\"\xbc\x02\n" +
+	"\x05nodes\x18\b \x03(\x06R\x05nodes\"\xd7\x02\n" +
 	"\rUpdateRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12,\n" +
@@ -2882,7 +2910,9 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\bis_retry\x18\x06 \x01(\bR\aisRetry\x12-\n" +
 	"\aoptions\x18\a \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\x12\x1a\n" +
 	"\x06ttl_ms\x18\b \x01(\x04H\x00R\x05ttlMs\x88\x01\x01\x12-\n" +
-	"\x05redis\x18\t \x01(\v2\x17.driftkv.v1.RedisImportR\x05redisB\t\n" +
+	"\x05redis\x18\t \x01(\v2\x17.driftkv.v1.RedisImportR\x05redis\x12\x19\n" +
+	"\bwait_for\x18\n" +
+	" \x03(\tR\awaitForB\t\n" +
 	"\a_ttl_ms\"\xa9\x01\n" +
 	"\vRedisImport\x12)\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x15.driftkv.v1.RedisTypeR\x04type\x12+\n" +

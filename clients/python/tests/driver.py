@@ -52,6 +52,7 @@ class Driver:
         options = {
             "r": order.get("r"),
             "w": order.get("w"),
+            "wait_for": order.get("wait_for"),
             "read_mode": order.get("mode"),
             "timeout": duration(order.get("timeout_ms")),
             "traceparent": order.get("traceparent"),

@@ -27,6 +27,7 @@ type command struct {
 
 	Bucket      string
 	R, W        int
+	WaitFor     []string `json:"wait_for"`
 	Mode        string
 	TimeoutMs   *int64 `json:"timeout_ms"`
 	TTLMs       any    `json:"ttl_ms"`
@@ -122,6 +123,9 @@ func (c command) options() []driftkv.Option {
 	}
 	if c.W != 0 {
 		options = append(options, driftkv.WithW(c.W))
+	}
+	if c.WaitFor != nil {
+		options = append(options, driftkv.WithWaitFor(c.WaitFor...))
 	}
 	if c.Mode != "" {
 		mode := pb.ReadMode_value["READ_MODE_"+strings.ToUpper(c.Mode)]

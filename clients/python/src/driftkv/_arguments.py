@@ -9,6 +9,7 @@ import enum
 import math
 import re
 import sys
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Final, Literal, TypedDict, TypeVar, Union
@@ -21,6 +22,7 @@ _TIMEOUT_MAX = 30 * 86_400
 _TTL_MS_MAX = 36_500 * 86_400_000
 _REQUEST_BYTES_MAX = 64 << 20
 _TRACEPARENT = re.compile(r"[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(-[!-~]*)?")
+_REGION = re.compile(r"[!-~]+")
 _MODES = {
     "eventual": kv.READ_MODE_EVENTUAL,
     "monotonic": kv.READ_MODE_MONOTONIC,
@@ -54,6 +56,8 @@ class Options(TypedDict, total=False):
     """How many replicas a read waits for. The default is that of the bucket or the cluster."""
     w: int | None
     """How many replicas a write waits for. The default is that of the bucket or the cluster."""
+    wait_for: str | Iterable[str] | None
+    """The other region, or regions, that must have a write before it returns. `()` means none."""
     read_mode: ReadMode | None
     """How new the answer to a read must be. The default is "eventual"."""
     timeout: Duration | None
@@ -68,6 +72,7 @@ class Settings:
 
     r: int = 0
     w: int = 0
+    wait_for: tuple[str, ...] = ()
     mode: kv.ReadMode.ValueType = kv.READ_MODE_EVENTUAL
     timeout: float = TIMEOUT_DEFAULT
     traceparent: str = ""
@@ -80,6 +85,7 @@ class Settings:
                 raise TypeError(f"unexpected keyword argument {name!r}; the options are {known}")
         r, w, mode = options.get("r"), options.get("w"), options.get("read_mode")
         timeout, traceparent = options.get("timeout"), options.get("traceparent")
+        wait_for = options.get("wait_for")
         if mode is not None and mode not in _MODES:
             raise InvalidArgument(f"read_mode is {mode!r}; it must be one of {', '.join(_MODES)}")
         if traceparent and not _TRACEPARENT.fullmatch(traceparent):
@@ -88,6 +94,7 @@ class Settings:
             self,
             r=self.r if r is None else integer("r", r, 1, 2**32 - 1),
             w=self.w if w is None else integer("w", w, 1, 2**32 - 1),
+            wait_for=self.wait_for if wait_for is None else _regions(wait_for),
             mode=self.mode if mode is None else _MODES[mode],
             timeout=self.timeout if timeout is None else _timeout(timeout),
             traceparent=traceparent or self.traceparent,
@@ -152,6 +159,19 @@ def ttl_ms(ttl: Ttl) -> int | None:
             f"ttl is {seconds:g} s; it must be above zero and at most 100 years, or driftkv.FOREVER"
         )
     return max(1, math.ceil(round(seconds * 1000, 3)))
+
+
+def _regions(given: str | Iterable[object]) -> tuple[str, ...]:
+    """Only the nodes know which regions exist, so this refuses just what cannot be a name."""
+    is_several = isinstance(given, Iterable) and not isinstance(given, (str, bytes))
+    names = []
+    for name in given if is_several else [given]:
+        if not isinstance(name, str):
+            raise TypeError(f"a region in wait_for must be a str, not {type(name).__name__}")
+        if not _REGION.fullmatch(name):
+            raise InvalidArgument(f"wait_for has {name!r}, which is not the name of a region")
+        names.append(name)
+    return tuple(names)
 
 
 def _timeout(timeout: Duration) -> float:

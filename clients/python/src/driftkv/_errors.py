@@ -54,7 +54,7 @@ class QuorumNotReached(Unavailable):
 
 
 class DeadlineExceeded(Unavailable):
-    """The node waited in vain for other nodes."""
+    """The node waited in vain for other nodes, or for a region of `wait_for`."""
 
     code = "DEADLINE_EXCEEDED"
 

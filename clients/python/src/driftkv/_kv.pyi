@@ -799,6 +799,7 @@ class PutRequest(_message.Message):
     OPTIONS_FIELD_NUMBER: _builtins.int
     TTL_MS_FIELD_NUMBER: _builtins.int
     IS_IMPORT_FIELD_NUMBER: _builtins.int
+    WAIT_FOR_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     key: _builtins.bytes
     value: _builtins.bytes
@@ -826,6 +827,12 @@ class PutRequest(_message.Message):
     """
     @_builtins.property
     def options(self) -> Global___Options: ...
+    @_builtins.property
+    def wait_for(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Answer only when these other regions have the write too. They must share its bucket. If the time runs out, the write
+        stays, and still reaches them later. The error is then DEADLINE_EXCEEDED with `maybe_applied`.
+        """
+
     def __init__(
         self,
         *,
@@ -839,10 +846,11 @@ class PutRequest(_message.Message):
         options: Global___Options | None = ...,
         ttl_ms: _builtins.int | None = ...,
         is_import: _builtins.bool = ...,
+        wait_for: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "options", b"options", "ttl_ms", b"ttl_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "bucket", b"bucket", "context", b"context", "intent", b"intent", "is_import", b"is_import", "is_retry", b"is_retry", "key", b"key", "options", b"options", "request_id", b"request_id", "ttl_ms", b"ttl_ms", "value", b"value"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "bucket", b"bucket", "context", b"context", "intent", b"intent", "is_import", b"is_import", "is_retry", b"is_retry", "key", b"key", "options", b"options", "request_id", b"request_id", "ttl_ms", b"ttl_ms", "value", b"value", "wait_for", b"wait_for"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__ttl_ms: _TypeAlias = _typing.Literal["ttl_ms"]  # noqa: Y015
     _WhichOneofArgType__ttl_ms: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms"]  # noqa: Y015
@@ -861,6 +869,7 @@ class DeleteRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     IS_RETRY_FIELD_NUMBER: _builtins.int
     OPTIONS_FIELD_NUMBER: _builtins.int
+    WAIT_FOR_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     key: _builtins.bytes
     context: _builtins.bytes
@@ -875,6 +884,10 @@ class DeleteRequest(_message.Message):
     """as in PutRequest"""
     @_builtins.property
     def options(self) -> Global___Options: ...
+    @_builtins.property
+    def wait_for(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """as in PutRequest"""
+
     def __init__(
         self,
         *,
@@ -885,10 +898,11 @@ class DeleteRequest(_message.Message):
         request_id: _builtins.bytes = ...,
         is_retry: _builtins.bool = ...,
         options: Global___Options | None = ...,
+        wait_for: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["options", b"options"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bucket", b"bucket", "context", b"context", "intent", b"intent", "is_retry", b"is_retry", "key", b"key", "options", b"options", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bucket", b"bucket", "context", b"context", "intent", b"intent", "is_retry", b"is_retry", "key", b"key", "options", b"options", "request_id", b"request_id", "wait_for", b"wait_for"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -960,6 +974,7 @@ class UpdateRequest(_message.Message):
     OPTIONS_FIELD_NUMBER: _builtins.int
     TTL_MS_FIELD_NUMBER: _builtins.int
     REDIS_FIELD_NUMBER: _builtins.int
+    WAIT_FOR_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     """empty: "default" """
     key: _builtins.bytes
@@ -983,6 +998,10 @@ class UpdateRequest(_message.Message):
     def redis(self) -> Global___RedisImport:
         """Writes the key of the Redis API instead of the map. `changes`, `clear` and `ttl_ms` must be empty then."""
 
+    @_builtins.property
+    def wait_for(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """as in PutRequest"""
+
     def __init__(
         self,
         *,
@@ -995,10 +1014,11 @@ class UpdateRequest(_message.Message):
         options: Global___Options | None = ...,
         ttl_ms: _builtins.int | None = ...,
         redis: Global___RedisImport | None = ...,
+        wait_for: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "options", b"options", "redis", b"redis", "ttl_ms", b"ttl_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "bucket", b"bucket", "changes", b"changes", "clear", b"clear", "is_retry", b"is_retry", "key", b"key", "options", b"options", "redis", b"redis", "request_id", b"request_id", "ttl_ms", b"ttl_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "bucket", b"bucket", "changes", b"changes", "clear", b"clear", "is_retry", b"is_retry", "key", b"key", "options", b"options", "redis", b"redis", "request_id", b"request_id", "ttl_ms", b"ttl_ms", "wait_for", b"wait_for"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__ttl_ms: _TypeAlias = _typing.Literal["ttl_ms"]  # noqa: Y015
     _WhichOneofArgType__ttl_ms: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms"]  # noqa: Y015

@@ -72,6 +72,10 @@ def clearer(earlier: Failure | None, later: Failure) -> Failure:
     return later if earlier.kind is errors.NoAnswer and not later.is_interrupted else earlier
 
 
+def _waits_for_regions(request: Request) -> bool:
+    return isinstance(request, _WRITES) and bool(request.wait_for)
+
+
 class Attempts:
     """The failures of one request so far."""
 
@@ -102,7 +106,9 @@ class Attempts:
     def after(self, failure: Failure, wait: float, metadata: Metadata) -> bool:
         """Notes a failed attempt, prepares the next, and says whether that may help."""
         cluster, kind = self._cluster, failure.kind
-        blame(cluster, self.address, failure, wait)
+        # A node that has waited in vain for another region may be perfectly well.
+        if not (kind is errors.DeadlineExceeded and _waits_for_regions(self._request)):
+            blame(cluster, self.address, failure, wait)
         if failure.maybe_applied and isinstance(self._request, _WRITES):
             self._maybe_applied = self._request.is_retry = True
         self._clearest = clearer(self._clearest, failure)

@@ -50,10 +50,12 @@ def get_request(scope: Scope, key: bytes) -> kv.GetRequest:
 
 
 def identify(scope: Scope, request: kv.PutRequest | kv.DeleteRequest | kv.UpdateRequest) -> None:
-    """Gives a write its bucket, its quorums and a new request id."""
+    """Gives a write its bucket, its quorums, the regions to wait for and a new request id."""
     request.bucket, request.request_id = scope.bucket, os.urandom(16)
     options = request.options
     options.r, options.w = scope.settings.r, scope.settings.w
+    if scope.settings.wait_for:
+        request.wait_for.extend(scope.settings.wait_for)
 
 
 def route(
