@@ -1313,6 +1313,7 @@ spec:
                   - ChaosActive: faults are being injected. It exists once an experiment was requested.
                   - BackedUp: the backup that the annotation `driftkv.io/backup` asked for last is ready to use.
                   - Scheduled: backups are made as `spec.backups` says.
+                  - Shared: all other regions are current. It exists only with regions, and has no effect on Ready.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1474,6 +1475,67 @@ spec:
                 description: The number of nodes that take requests.
                 minimum: 0
                 type: integer
+              regions:
+                description: The other regions that the nodes know.
+                items:
+                  description: One other region when the operator last looked.
+                  properties:
+                    address:
+                      description: Where the nodes call it.
+                      type: string
+                    buckets:
+                      description: The buckets that are exchanged with it.
+                      items:
+                        type: string
+                      type: array
+                    clusterId:
+                      description: >-
+                        The id of its cluster, which `spec.regions[].gone` takes. It is absent until a
+                        cluster has been accepted.
+                      nullable: true
+                      type: string
+                    lagSeconds:
+                      description: |-
+                        The age of the oldest pending key in either direction, rounded down to a power of ten.
+                        It is absent up to 10 seconds. `kubectl driftkv region status` has exact figures.
+                      minimum: 0
+                      nullable: true
+                      type: integer
+                    name:
+                      description: The name of the region.
+                      type: string
+                    pendingKeys:
+                      description: >-
+                        The pending keys of both directions, rounded down to a power of ten. It is
+                        absent together with `lagSeconds`.
+                      minimum: 0
+                      nullable: true
+                      type: integer
+                    problem:
+                      description: What the nodes say is wrong.
+                      nullable: true
+                      type: string
+                    state:
+                      description: |-
+                        One of linking, filling, current, behind, unreachable, refused, gone and unknown.
+                        It is gone if its cluster was given up, and no new one has taken its name.
+                      type: string
+                    syncingPartitions:
+                      description: >-
+                        The partitions that are in a full sync in either direction, rounded down to a
+                        power of ten.
+                      minimum: 0
+                      nullable: true
+                      type: integer
+                  required:
+                  - address
+                  - name
+                  - state
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               replicas:
                 default: 0
                 description: The number of pods, including those of nodes that are joining or leaving.

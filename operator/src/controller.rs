@@ -37,6 +37,7 @@ pub mod backup;
 pub mod chaos;
 pub mod clock;
 pub mod context;
+pub mod drains;
 pub mod election;
 pub mod error;
 pub mod events;

@@ -6,11 +6,13 @@ use serde_json::Value;
 
 mod backup;
 mod chaos;
+mod regions;
 pub mod snapshot;
 mod status;
 
 pub use backup::{BackupPhase, KVBackup, KVBackupSpec, KVBackupStatus, LABEL_SCHEDULED};
 pub use chaos::{ChaosKill, ChaosPhase, ChaosState, ChaosStatus, ChaosTarget};
+pub use regions::RegionStatus;
 pub use status::{Endpoints, KVClusterStatus, NodeStatus, Phase, ZoneSource};
 
 pub use crate::spec::KVCluster;

@@ -1,5 +1,5 @@
 //! Carries out a plan: applies objects, deletes objects and pods, sends first layouts to nodes, and has
-//! them change members and zones. It also enlarges and replaces claims.
+//! them change members, zones and regions. It also enlarges and replaces claims.
 //! Invariants: all objects are written under one field manager. Only the object with the observed
 //! UID is deleted. The first error ends the work, and the next pass finds what was done before it.
 
@@ -16,7 +16,9 @@ use super::events::NewEvent;
 use super::names::{MANAGER, Names};
 use super::nodes::{NodeAdmin, NodeError};
 use super::observe::{api, at};
-use super::plan::{Bootstrap, Change, Deletion, HandOver, Migration, Plan, Replacement, Request, Rezoning, Step};
+use super::plan::{
+    Bootstrap, Change, Deletion, HandOver, MOVING, Migration, Plan, Replacement, Request, Rezoning, SHARED, Step,
+};
 use super::reason::Reason;
 use super::resources::Wanted;
 use super::retained;
@@ -72,12 +74,35 @@ pub async fn apply(
             }
         }
     }
+    done.extend(order_regions(admin, names, plan).await);
     for (claim, size) in &plan.enlarge {
         enlarge(client, names, claim, size, false).await?;
         let new_event = NewEvent::normal(Reason::GrowingVolumes, format!("Asked for {size} in {claim}."));
         done.push(new_event.to("PersistentVolumeClaim", claim));
     }
     Ok(())
+}
+
+/// Has the nodes change their regions. A refusal fails no pass. The condition Shared gets it, and a later pass asks again.
+async fn order_regions(admin: &dyn NodeAdmin, names: &Names, plan: &mut Plan) -> Option<NewEvent> {
+    let Some(Step { reason, message, request: Some((ip, Request::Edit(request))) }) = plan.regions.clone() else {
+        return None;
+    };
+    let why = match admin.edit_layout(&at(&ip, ADMIN_PORT), request).await {
+        Ok(reply) if reply.is_new => {
+            tracing::info!(cluster = %names.cluster, namespace = %names.namespace, words = %message, "changed regions");
+            plan.requeue = MOVING;
+            return Some(NewEvent::normal(reason, message));
+        }
+        // An earlier release skips the fields that it does not know.
+        Ok(_) => {
+            "nothing changed. Their release has no regions, or a bucket that the spec lacks is being linked.".to_owned()
+        }
+        Err(error) => error.to_string(),
+    };
+    let shared = plan.status.conditions.iter_mut().find(|condition| condition.type_ == SHARED)?;
+    shared.message = shared.message.replacen(&message, &format!("{message} They have not agreed yet: {why}"), 1);
+    None
 }
 
 async fn ask(admin: &dyn NodeAdmin, address: &str, request: Request) -> Result<(), NodeError> {

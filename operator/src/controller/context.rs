@@ -9,6 +9,7 @@ use kube::runtime::events::Recorder;
 use tokio::sync::watch;
 
 use super::clock::Clock;
+use super::drains::Drains;
 use super::election::Term;
 use super::metrics::Metrics;
 use super::names::MANAGER;
@@ -48,6 +49,8 @@ pub struct Context {
     pub(super) terms: Terms,
     /// Where the pods were when the layout last had all their zones.
     pub(super) placements: Placements,
+    /// How far the regions that are being given up have drained.
+    pub(super) drains: Drains,
     /// How many passes failed in a row, by the UID of the KVCluster.
     failures: Mutex<BTreeMap<String, u32>>,
 }
@@ -73,6 +76,7 @@ impl Context {
             newest,
             terms,
             placements,
+            drains: Drains::default(),
             failures,
         }
     }

@@ -7,7 +7,7 @@ use kube::runtime::events::{Event, EventType, Recorder};
 use twox_hash::XxHash3_64;
 
 use super::error::call;
-use super::plan::CHAOS_ACTIVE;
+use super::plan::{CHAOS_ACTIVE, SHARED};
 use super::reason::Reason;
 use super::security::SECURED;
 
@@ -69,7 +69,18 @@ pub fn transitions(before: &[Condition], after: &[Condition]) -> Vec<NewEvent> {
     new_events.extend(find(after, CHAOS_ACTIVE).and_then(|now| experiment(find(before, CHAOS_ACTIVE), now)));
     let secured = find(after, SECURED).and_then(|now| security(find(before, SECURED), now));
     new_events.extend(secured.filter(|new| new_events.iter().all(|reported| reported.note != new.note)));
+    new_events.extend(find(after, SHARED).and_then(|now| sharing(find(before, SHARED), now)));
     new_events
+}
+
+/// The event for a new reason of `Shared` that needs a person, and for its end.
+fn sharing(was: Option<Condition>, now: Condition) -> Option<NewEvent> {
+    let bad = [Reason::RegionSecretUnusable, Reason::RegionRefused, Reason::RegionUnreachable, Reason::InvalidSpec];
+    let is_bad = |condition: &Condition| bad.iter().any(|reason| reason.to_string() == condition.reason);
+    let is_new = was.as_ref().is_none_or(|was| was.reason != now.reason);
+    let is_warning = is_bad(&now);
+    let is_notable = is_new && (is_warning || was.as_ref().is_some_and(is_bad));
+    is_notable.then_some(NewEvent { is_warning, reason: now.reason, note: now.message, object: None })
 }
 
 /// The event for a new reason of `Secured`. A cluster that has always been unsecured causes none.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_proto::security::region_user;
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use kube::ResourceExt;
 
@@ -105,9 +106,12 @@ impl Names {
         format!("{}-node", self.cluster)
     }
 
-    /// The Secret that the applications of one user mount.
+    /// The Secret that the applications of one user mount, or that is given to another region.
     pub fn user_secret(&self, user: &str) -> String {
-        format!("{}-user-{user}", self.cluster)
+        match user.strip_prefix(&region_user("")) {
+            Some(region) => format!("{}-region-{region}", self.cluster),
+            None => format!("{}-user-{user}", self.cluster),
+        }
     }
 
     /// The host of the Service for clients.

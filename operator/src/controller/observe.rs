@@ -14,6 +14,7 @@ mod volumes;
 use std::collections::BTreeMap;
 
 use driftkv_admin::NodeState;
+use driftkv_admin::regions::GiveUp;
 use driftkv_proto::ADMIN_PORT;
 use driftkv_proto::v1::{Layout, StatusReply};
 use futures_util::future::{join_all, try_join_all};
@@ -24,6 +25,7 @@ use kube::{Client, ResourceExt};
 use serde_json::Value;
 
 use super::clock::Clock;
+use super::drains::ClusterId;
 use super::error::{Error, call, call_opt};
 use super::kind::Kind;
 use super::names::{ANNOTATION_REPLACE, LABEL_CLUSTER, LABEL_ZONE, MANAGER, Names, hex};
@@ -95,6 +97,10 @@ pub struct Observed {
     pub objections: Vec<Objection>,
     /// Whether the Secret that pods mount is gone with the keys, so that no new pod could start.
     pub is_node_secret_lost: bool,
+    /// Why the Secrets of other regions did not reach the nodes.
+    pub region_secret_problems: Vec<String>,
+    /// Whether each cluster that the spec gives up, and that the layout still has, may go now.
+    pub give_ups: BTreeMap<ClusterId, GiveUp>,
     /// What replacing volumes needs to know. `None`: nobody has asked for that, or volumes were not read.
     pub retained: Option<RetainedVolumes>,
     /// Whether the StorageClass of the spec exists. It is read only before a restore, and while a claim has another

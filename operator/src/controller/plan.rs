@@ -18,6 +18,7 @@
 //!    old volumes.
 //!
 //! The layout also changes if a pod moves to another zone (`zones`), or all nodes have new addresses (`moved`).
+//! `regions` tells it of other regions, and gives them up.
 
 pub mod authorship;
 mod available;
@@ -38,6 +39,7 @@ mod opening;
 mod quantity;
 mod reaping;
 pub mod recorded;
+mod regions;
 pub mod restore;
 pub mod retention;
 mod rollout;
@@ -69,6 +71,7 @@ pub use handover::HandOver;
 pub use members::{Request, Step};
 pub use migration::Migration;
 pub(super) use quantity::is_less;
+pub use regions::{SHARED, lacks_per_region};
 pub use rollout::Rollout;
 pub use shape::shape;
 pub use sleep::rest;
@@ -98,6 +101,8 @@ pub struct Plan {
     pub hand_over: Option<HandOver>,
     /// The change of members that is under way.
     pub members: Option<Step>,
+    /// The change of regions that is under way.
+    pub regions: Option<Step>,
     /// The claims that should ask for more, each with the size.
     pub enlarge: Vec<(String, String)>,
     /// The next step towards volumes of another StorageClass.
@@ -254,7 +259,9 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
     let migrating = migration::next(inputs, is_at_rest && rezone.is_none() && !is_held);
     let step = members.clone().or_else(|| migrating.as_ref().map(Migrating::step)).or_else(|| sleep::delay(inputs));
     let step = step.filter(|_| members.is_some() || is_at_rest);
-    let status = status::status(inputs, &drift, &formation, &rollout, step.as_ref());
+    let regions = regions::next(inputs, &formation, &rollout);
+    let shared = regions::condition(inputs, regions.as_ref());
+    let status = status::status(inputs, &drift, &formation, &rollout, step.as_ref(), shared);
     let requeue = match (&drift.obstacle, &formation) {
         _ if inputs.is_paused() => SETTLED,
         (Some((Reason::NameTaken | Reason::OtherVolumes, _)), _) | (_, Formation::Refused(..)) => REFUSED,
@@ -268,6 +275,9 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
     if inputs.is_paused() {
         return plan;
     }
+    plan.requeue = regions::requeue(&plan.status).map_or(requeue, |again| again.min(requeue));
+    // The layout takes one change at a time.
+    plan.regions = regions.filter(|_| rezone.is_none());
     (plan.apply, plan.patch, plan.rezone) = (drift.apply, drift.patch, rezone);
     // Order: a pod that starts before its ServiceAccount and ConfigMap exist fails, and Kubernetes
     // retries it ever more rarely.
@@ -309,6 +319,7 @@ impl Plan {
             replace: None,
             hand_over: None,
             members: None,
+            regions: None,
             enlarge: Vec::new(),
             migrate: None,
             rezone: None,

@@ -153,6 +153,24 @@ reasons! {
     SecurityOutdated,
     /// Users or their newest tokens were revoked, because the spec no longer has them.
     Revoked,
+    /// The nodes are told of regions, or backlogs drain before one is given up.
+    ChangingRegions,
+    /// The Secret that another region has given to this one is missing or incomplete.
+    RegionSecretUnusable,
+    /// Another region answers, but nothing is exchanged with it. The message says why.
+    RegionRefused,
+    /// Another region answers no node.
+    RegionUnreachable,
+    /// A region is given up for good.
+    RegionGivenUp,
+    /// A bucket is not exchanged with one of its regions yet.
+    RegionLinking,
+    /// A region is in a full sync, or its lag is high.
+    RegionBehind,
+    /// No node reports on another region.
+    RegionUnknown,
+    /// All regions have all but the latest writes of each other.
+    RegionsCurrent,
     /// An object was created.
     Created,
     /// An object was updated, because it differed from what the spec asks for.

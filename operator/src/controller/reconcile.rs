@@ -25,6 +25,7 @@ use super::nodes::{NodeAdmin, Speaker};
 use super::observe::{Known, Observed, glance, look_for, observe};
 use super::plan::authorship::Signer;
 use super::plan::{self, Inputs, with_error};
+use super::reason::Reason;
 use super::resources::{Objection, Shape, Wanted, draft};
 use super::review::review;
 use super::security::{Outcome, Security};
@@ -70,6 +71,7 @@ async fn read(object: &Guarded, context: &Context) -> Result<Option<Guarded>, Er
             context.newest.forget(uid);
             context.terms.forget(uid);
             context.placements.forget(uid);
+            context.drains.forget(uid);
         }
     }
     Ok(read)
@@ -230,7 +232,10 @@ async fn look(context: &Context, admin: &dyn NodeAdmin, cluster: &KVCluster) -> 
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let known = Known { machines: context.placements.of(uid), ..Known::of(cluster) };
     let (first, _) = draft(cluster, &context.defaults, Shape::of(&cluster.spec))?;
-    observe(&context.client, admin, cluster, &first, known, &context.clock).await
+    let asked_at = context.clock.now();
+    let mut observed = observe(&context.client, admin, cluster, &first, known, &context.clock).await?;
+    observed.give_ups = context.drains.look(cluster, &observed, asked_at, context.clock.now());
+    Ok(observed)
 }
 
 /// Returns the objects as they should be now, and adds to `observed` what concerns them.
@@ -251,6 +256,9 @@ async fn want(
     let error = secured.error.as_ref().filter(|_| is_new && shape.has_folder && secured.has_folder.is_none());
     let set = wanted.iter().find(|wanted| wanted.kind == Kind::StatefulSet);
     objections.extend(set.zip(error).map(|(set, error)| Objection::new(set, error.reason(), error.to_string())));
+    let inexact = set.zip(plan::lacks_per_region(cluster, observed));
+    objections.extend(inexact.map(|(set, message)| Objection::new(set, Reason::InvalidSpec, message)));
+    observed.region_secret_problems.clone_from(&secured.region_secret_problems);
     (observed.objections, observed.is_node_secret_lost) = (objections, secured.is_node_secret_lost);
     if let Some(config) = wanted.iter().find(|wanted| wanted.kind == Kind::ConfigMap) {
         look_for(&context.client, names, config, observed).await?;

@@ -7,11 +7,12 @@
 //! - A Secret that is not ours is not touched, and one that is as it should be is not written.
 //!
 //! Reading order: `seen` (what pods and nodes show), `decision` (which credentials are next), `secrets` (how they are
-//! stored), `verdict` (what the status says).
+//! stored), `regions` (what other regions have given), `verdict` (what the status says).
 //! Not here: the credentials themselves (`credentials.rs`), and the admin token (`token`).
 
 pub(super) mod annotation;
 mod decision;
+mod regions;
 pub(super) mod secrets;
 mod seen;
 mod template;
@@ -23,6 +24,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use driftkv_proto::security::folder::{CERTIFICATE, Files};
+use driftkv_proto::security::region_user;
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, REDIS_PORT};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
@@ -68,6 +70,8 @@ pub struct Outcome {
     pub has_folder: Option<bool>,
     /// Whether the Secret that pods mount is gone, and cannot be made again.
     pub is_node_secret_lost: bool,
+    /// Why the Secrets of other regions did not reach the nodes.
+    pub region_secret_problems: Vec<String>,
     /// The first thing that went wrong.
     pub error: Option<Error>,
     /// When the next step may be due.
@@ -170,8 +174,9 @@ impl Step<'_> {
         admin: Option<Secret>,
         now: u64,
     ) -> Result<(), Error> {
-        let (name, files) = (self.names.node_secret(), credentials.node_files());
+        let (name, mut files) = (self.names.node_secret(), credentials.node_files());
         let node = self.secrets.get(&name).await?;
+        files.0.extend(regions::kept(node.as_ref()).0);
         let has_it = node.as_ref().is_some_and(|node| secrets::text(node, CERTIFICATE) == files.get(CERTIFICATE));
         let write = self.secrets.change(&self.names.keys_secret(), found.as_ref(), &stored_files(credentials))?;
         let is_due = found.as_ref().and_then(|found| secrets::text(found, KEYS_FILE)) != Some(&credentials.to_text());
@@ -200,7 +205,9 @@ impl Step<'_> {
     ) -> Result<(), Error> {
         let name = self.names.node_secret();
         let node = self.secrets.get(&name).await?;
-        let (node, is_node_right) = match self.secrets.change(&name, node.as_ref(), &credentials.node_files()) {
+        let mut files = credentials.node_files();
+        files.0.extend(self.calling_files(node.as_ref()).await.0);
+        let (node, is_node_right) = match self.secrets.change(&name, node.as_ref(), &files) {
             Ok(write) => (write, true),
             Err(error) => (self.fail(error), false),
         };
@@ -262,7 +269,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// The writes that the Secrets of users need, and the former users whose Secrets may still exist.
+    /// The writes that the Secrets of users and regions need, and the former users whose Secrets may still exist.
     ///
     /// A Secret that cannot be read or is not ours holds up no other one.
     async fn users(
@@ -271,7 +278,8 @@ impl Step<'_> {
         known: BTreeSet<String>,
     ) -> (Vec<Write>, BTreeSet<String>) {
         let redis = RedisEndpoint { port: REDIS_PORT, databases: self.cluster.spec.databases() };
-        let files = credentials.user_files_with_redis(&self.names.client_host(), CLIENT_PORT, redis);
+        let mut files = credentials.user_files_with_redis(&self.names.client_host(), CLIENT_PORT, redis);
+        files.extend(credentials.region_files().into_iter().map(|(region, files)| (region_user(&region), files)));
         let present: BTreeSet<String> = decision::users(credentials).into_iter().map(|user| user.name).collect();
         let all: Vec<String> = files.keys().chain(known.difference(&present)).cloned().collect();
         let (secrets, names) = (&self.secrets, &self.names);

@@ -97,10 +97,13 @@ pub fn name(backup: &str, ordinal: u32) -> String {
     format!("{backup}-{ordinal}")
 }
 
-/// What a restored cluster inherits of `spec`.
+/// What a restored cluster inherits of `spec`. It gets no other regions, so that a trial never calls production.
 pub fn inherited(spec: &Value) -> Map<String, Value> {
     let mut spec = spec.as_object().cloned().unwrap_or_default();
     spec.retain(|field, _| !NOT_INHERITED.contains(&field.as_str()));
+    spec.remove("regions");
+    let buckets = spec.get_mut("buckets").and_then(Value::as_array_mut).into_iter().flatten();
+    buckets.filter_map(Value::as_object_mut).for_each(|bucket| drop(bucket.remove("regions")));
     spec
 }
 

@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::ChaosStatus;
+use super::{ChaosStatus, RegionStatus};
 
 /// What the operator last saw of the cluster.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -45,6 +45,7 @@ pub struct KVClusterStatus {
     /// - ChaosActive: faults are being injected. It exists once an experiment was requested.
     /// - BackedUp: the backup that the annotation `driftkv.io/backup` asked for last is ready to use.
     /// - Scheduled: backups are made as `spec.backups` says.
+    /// - Shared: all other regions are current. It exists only with regions, and has no effect on Ready.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -52,6 +53,10 @@ pub struct KVClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub nodes: Vec<NodeStatus>,
+    /// The other regions that the nodes know.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub regions: Vec<RegionStatus>,
     /// The addresses of the cluster inside Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Endpoints>,

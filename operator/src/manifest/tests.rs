@@ -383,6 +383,26 @@ fn each_broken_rule_of_a_bucket_names_its_place_in_the_list() {
 }
 
 #[test]
+fn a_manifest_with_regions_gives_their_declaration_and_names_each_broken_rule() {
+    let example = include_str!("../../../examples/kubernetes/regions.yaml");
+    let gone = example.replace("secret: demo-from-us", &format!("gone: {}", "0a".repeat(16)));
+    let spec = parse(&gone).unwrap().spec;
+    let declared = spec.declaration().unwrap();
+    assert_eq!((declared.addresses["us"].as_str(), spec.regions_gone()), ("kv.us.example.com:7400", vec![[10; 16]]));
+    assert_eq!(declared.buckets.keys().collect::<Vec<_>>(), ["carts", "sessions"]);
+    for (old, new, start) in [
+        (", PerRegion", "", "spec.redis: the Redis database 0 allows Counters"),
+        ("  region: eu\n", "", "spec.region is missing"),
+        ("region: eu", "region: us", "spec.regions: us is the name of this region"),
+        ("com:7400", "com", "spec.regions[0].address is \"kv.us.example.com\"; allowed is HOST:PORT"),
+        ("secret: demo-from-us", "gone: us", "spec.regions[0].gone is \"us\"; allowed is the cluster id"),
+    ] {
+        let error = parse(&example.replace(old, new)).unwrap_err();
+        assert!(error.starts_with(&format!("demo.yaml: {start}")) && error.lines().count() == 1, "{error}");
+    }
+}
+
+#[test]
 fn each_broken_rule_of_a_database_names_its_place_in_the_list() {
     let databases = "{number: 0, bucket: 'a*', allow: []}, {number: 256, bucket: b, allow: []}, \
                      {number: 0, bucket: c, allow: [Scripts]}";

@@ -18,7 +18,7 @@ use super::formation::member;
 use super::{Formation, Inputs, lost, moved};
 use crate::controller::reason::Reason;
 
-/// A change of the members that is under way.
+/// A change of the members or of the regions that is under way.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
     /// The reason for the condition Progressing, and for the event.
@@ -70,8 +70,8 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
     })
 }
 
-/// Why the members must not change now.
-fn hindrance(inputs: &Inputs<'_>) -> Option<String> {
+/// Why the layout must not change now.
+pub(super) fn hindrance(inputs: &Inputs<'_>) -> Option<String> {
     let nodes = || inputs.observed.nodes.values();
     if let Some(old) = nodes().find(|node| node.moves.is_none() && node.state() == NodeState::Serving) {
         return Some(format!("{} runs a release whose members cannot change. Update spec.image first", old.name));

@@ -16,7 +16,7 @@ use super::conditions::{ConditionDraft, count, draft, was_formed};
 use super::degraded::{degraded, not_ready, objection};
 use super::drift::Drift;
 use super::rollout::revision;
-use super::{Formation, Inputs, Rollout, Step, lost, opening, reaping, sleep, volumes};
+use super::{Formation, Inputs, Rollout, Step, lost, opening, reaping, regions, sleep, volumes};
 use crate::controller::error::Error;
 use crate::controller::kind::Kind;
 use crate::controller::names::{hex, pause};
@@ -33,8 +33,10 @@ pub(super) fn status(
     formation: &Formation,
     rollout: &Rollout,
     step: Option<&Step>,
+    shared: Option<ConditionDraft>,
 ) -> KVClusterStatus {
-    let drafts = drafts(inputs, drift, formation, rollout, step);
+    let mut drafts = drafts(inputs, drift, formation, rollout, step);
+    drafts.extend(shared);
     assemble(inputs, phase(inputs, formation, &drafts), drafts)
 }
 
@@ -57,6 +59,7 @@ pub(super) fn assemble(inputs: &Inputs<'_>, phase: Phase, drafts: Vec<ConditionD
         updated_replicas: count(updated.count()),
         conditions: conditions(inputs.cluster, drafts, inputs.now),
         nodes: (0..nodes).map(|ordinal| node(inputs, ordinal)).collect(),
+        regions: regions::statuses(inputs),
         endpoints: Some(inputs.names.endpoints(inputs.cluster.spec.replicas)),
         layout_version: layout.map_or(last.layout_version, |layout| layout.version),
         cluster_id: layout.map(|layout| hex(&layout.cluster_id)).or(last.cluster_id),

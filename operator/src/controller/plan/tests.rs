@@ -10,6 +10,7 @@ mod members;
 mod migration;
 mod objections;
 mod opening;
+mod regions;
 mod rollout;
 mod schedule;
 mod sleep;

@@ -18,7 +18,7 @@ use crate::controller::nodes::Trust;
 use crate::controller::reason::Reason;
 use crate::controller::token::Securing;
 use crate::crd::KVCluster;
-use crate::credentials::{ClusterCredentials, CredentialsError, KEYS_FILE};
+use crate::credentials::{ClusterCredentials, CredentialsError, KEYS_FILE, Regions};
 use crate::spec::{SecurityMode, SecuritySpec, UserSpec};
 
 /// What the Secret `CLUSTER-keys` holds.
@@ -102,8 +102,14 @@ fn follow(
 ) -> Result<Decision, Error> {
     let blind = blind();
     let reports = seen.map_or(blind.as_slice(), |seen| &seen.reports);
-    let credentials = ClusterCredentials::next(last, &wanted(cluster), &Names::new(cluster).hosts(), now, reports);
+    let (regions, hosts) = (regions(cluster, seen), Names::new(cluster).hosts());
+    let credentials = ClusterCredentials::next_with_regions(last, &wanted(cluster), regions, &hosts, now, reports);
     Ok(Decision::Follow(Box::new(credentials.map_err(unusable)?)))
+}
+
+/// The regions that may call the cluster.
+pub(super) fn regions<'a>(cluster: &'a KVCluster, seen: Option<&'a Seen<'_>>) -> Regions<'a> {
+    Regions { declared: &cluster.spec.regions, in_layout: seen.and_then(|seen| seen.regions.as_ref()) }
 }
 
 fn without_credentials(

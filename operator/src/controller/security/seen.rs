@@ -2,7 +2,9 @@
 //! Invariants: a node that runs but does not answer may use any folder. The pods of an earlier KVCluster of this
 //! name do not count, because they are about to end.
 
-use driftkv_proto::v1::SecurityStatus;
+use std::collections::BTreeSet;
+
+use driftkv_proto::v1::{Layout, SecurityStatus};
 
 use crate::controller::kind::Kind;
 use crate::controller::names::Names;
@@ -21,6 +23,10 @@ pub(super) struct Seen<'a> {
     pub(super) said: Vec<(&'a str, &'a SecurityStatus)>,
     /// Whether the StatefulSet or any pod needs the Secret of the nodes.
     pub(super) is_mounted: bool,
+    /// The newest layout that a node has shown.
+    pub(super) layout: Option<&'a Layout>,
+    /// The names of its other regions. `None`: a member that did not answer may have a newer layout, with more of them.
+    pub(super) regions: Option<BTreeSet<String>>,
 }
 
 impl<'a> Seen<'a> {
@@ -44,6 +50,8 @@ impl<'a> Seen<'a> {
             said: said.collect(),
             is_mounted: in_template == Some(true) || pods.iter().any(|pod| pod.has_folder),
             pods,
+            layout: observed.layout.as_ref(),
+            regions: regions(observed),
         }
     }
 
@@ -56,6 +64,13 @@ impl<'a> Seen<'a> {
     pub(super) fn lacking(&self) -> Vec<&str> {
         self.reports.iter().filter(|report| !report.has_folder).map(|report| report.name.as_str()).collect()
     }
+}
+
+fn regions(observed: &Observed) -> Option<BTreeSet<String>> {
+    let layout = observed.layout.as_ref()?;
+    let has_answered = |incarnation| observed.nodes.values().any(|node| node.incarnation == incarnation);
+    let names = layout.regions.iter().flat_map(|held| &held.regions).map(|region| region.name.clone());
+    layout.members.iter().all(|member| has_answered(member.incarnation)).then(|| names.collect())
 }
 
 fn report(observed: &Observed, pod: &PodView) -> Report {

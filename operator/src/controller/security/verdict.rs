@@ -4,9 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use driftkv_proto::security::region_user;
 use k8s_openapi::api::core::v1::Secret;
 
-use super::decision::{users, wanted};
+use super::decision::{regions, users, wanted};
 use super::seen::Seen;
 use crate::controller::error::Error;
 use crate::controller::names::{Names, pause};
@@ -80,7 +81,8 @@ pub(super) fn judge(
     };
     let spec = wanted(cluster);
     let is_behind = || {
-        let next = ClusterCredentials::next(Some(credentials), &spec, &Names::new(cluster).hosts(), now, &seen.reports);
+        let (regions, hosts) = (regions(cluster, Some(seen)), Names::new(cluster).hosts());
+        let next = ClusterCredentials::next_with_regions(Some(credentials), &spec, regions, &hosts, now, &seen.reports);
         next.ok().as_ref() != Some(credentials)
     };
     let mut verdict = if pause(cluster).is_some() && is_behind() {
@@ -171,7 +173,11 @@ fn revocations(spec: &SecuritySpec, credentials: &ClusterCredentials, seen: &See
     let users = users(credentials);
     let stored = users.iter().flat_map(|user| user.tokens.iter().map(|token| (&user.name, token.number)));
     let reported = seen.said.iter().flat_map(|(_, said)| &said.tokens).map(|token| (&token.user, token.number));
-    let valid: BTreeMap<&String, &Vec<u32>> = spec.users.iter().map(|user| (&user.name, &user.tokens)).collect();
+    // A region keeps its tokens although the spec lacks them.
+    let of_regions = users.iter().filter(|user| user.name.starts_with(&region_user("")));
+    let of_regions = of_regions.map(|user| (&user.name, user.tokens.iter().map(|token| token.number).collect()));
+    let of_users = spec.users.iter().map(|user| (&user.name, user.tokens.clone()));
+    let valid: BTreeMap<&String, Vec<u32>> = of_users.chain(of_regions).collect();
     let is_revoked = |(user, number): &(&String, u32)| valid.get(user).is_none_or(|all| !all.contains(number));
     let revoked: BTreeSet<_> = stored.chain(reported).filter(is_revoked).collect();
     let parts = revoked.iter().map(|(user, number)| format!("token {number} of {user}"));

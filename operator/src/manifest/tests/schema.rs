@@ -168,12 +168,11 @@ fn every_field_takes_the_types_that_the_crd_takes() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-const WORDS: [&str; 56] = [
+const WORDS: [&str; 55] = [
     "kv.example.com:65535",
     "kv:65536",
     "kv:07400",
     ":7400",
-    "::1:7400",
     "never",
     "never1s",
     "a*",

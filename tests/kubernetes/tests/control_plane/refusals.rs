@@ -17,7 +17,7 @@ pub fn all(plane: &Plane) -> String {
     // Some bad manifests change a field that must not change, so the example must exist first.
     let (is_ok, said) = apply(plane, &root.join(EXAMPLE), &[]);
     assert!(is_ok, "{EXAMPLE}: {said}");
-    for good in [EXAMPLE, "examples/local.yaml", "examples/buckets.yaml"] {
+    for good in [EXAMPLE, "examples/local.yaml", "examples/buckets.yaml", "examples/kubernetes/regions.yaml"] {
         let (is_ok, said) = apply(plane, &root.join(good), &["-n", "kube-public", "--dry-run=server"]);
         assert!(is_ok && !said.contains("Warning"), "{good}: {said}");
     }
@@ -28,8 +28,9 @@ pub fn all(plane: &Plane) -> String {
     one_node(plane);
     most_buckets(plane);
     most_databases(plane);
+    most_regions(plane);
     scaling(plane);
-    format!("{} bad manifests refused with the words they name, 3 examples taken", files.len())
+    format!("{} bad manifests refused with the words they name, 4 examples taken", files.len())
 }
 
 /// The rules for the most buckets with the longest names stay within what the API server lets them cost.
@@ -54,6 +55,20 @@ fn most_databases(plane: &Plane) {
         let (is_ok, said) = apply(plane, &file, &["--dry-run=server"]);
         assert!(is_ok == refusal.is_empty() && said.contains(refusal), "{count} databases: {said}");
     }
+}
+
+/// The same for the most regions, with each bucket shared and each database compared with all buckets.
+fn most_regions(plane: &Plane) {
+    let list = |count: u32, item: &dyn Fn(u32) -> String| (0..count).map(item).collect::<Vec<_>>().join(", ");
+    let regions = list(16, &|number| format!("{{name: r{number:031}, address: '[fd00::{number}]:65535'}}"));
+    let sharers = list(4, &|number| format!("r{:031}", 15 - number));
+    let buckets = list(256, &|number| format!("{{name: b{number:0127}, regions: [{sharers}]}}"));
+    let databases = list(64, &|number| format!("{{number: {number}, bucket: c{number:0127}, allow: [Scripts]}}"));
+    let header = "apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {name: many}\n";
+    let shared = format!("region: eu, regions: [{regions}], buckets: [{buckets}], redis: {{databases: [{databases}]}}");
+    let file = plane.write("many.yaml", &format!("{header}spec: {{replicas: 3, {shared}}}\n"));
+    let (is_ok, said) = apply(plane, &file, &["--dry-run=server"]);
+    assert!(is_ok, "{said}");
 }
 
 /// `kubectl scale` obeys the same rules as a manifest.

@@ -1,0 +1,26 @@
+# The European one of two regions that share the buckets `carts` and `sessions` (docs/operator.md#regions).
+# The American manifest is the same, with eu and us swapped. When both are Ready, exchange their Secrets:
+#
+#   kubectl driftkv region secret us --context eu | kubectl apply --context us -f -
+#   kubectl driftkv region secret eu --context us | kubectl apply --context eu -f -
+#   kubectl wait kvcluster/demo --for=condition=Shared --context eu --timeout=10m
+apiVersion: driftkv.io/v1alpha1
+kind: KVCluster
+metadata:
+  name: demo
+spec:
+  replicas: 3
+  security: {mode: Required}
+  region: eu
+  regions:
+  - {name: us, address: "kv.us.example.com:7400", secret: demo-from-us}
+  buckets:                                # all other buckets stay here
+  - {name: carts, regions: [us]}
+  - {name: sessions, regions: [us]}
+  redis:
+    databases:
+    - {number: 0, bucket: sessions, allow: [Counters, Conditions, PerRegion]}
+    - {number: 1, bucket: locks, allow: [Conditions, Scripts]}    # a lock holds in one region only
+  templates:
+    service:                              # kv.eu.example.com leads here, and only America may call
+      spec: {type: LoadBalancer, loadBalancerSourceRanges: [203.0.113.0/24]}
