@@ -26,7 +26,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         let reply = match request {
             AdminRequest::Bootstrap(layout) => self.bootstrap(store, layout)?,
-            AdminRequest::GetLayout => AdminReply::Layout(self.shared.layout.clone()),
+            AdminRequest::GetLayout => AdminReply::Layout(self.shared.layout.clone().map(Box::new)),
             AdminRequest::GetLayouts => AdminReply::Layouts(self.layouts(store)?),
             AdminRequest::Propose { expected_version, order, at_ms } => {
                 let ask = Ask::new(token, expected_version, order, at_ms, self.shared.now());
@@ -40,7 +40,7 @@ impl Node {
                     .layout
                     .as_ref()
                     .map(|layout| change::next_layout(&self.shared, layout, &order, self.shared.wall_ms()));
-                proposal.transpose().map_or_else(AdminReply::Refused, AdminReply::Layout)
+                proposal.transpose().map_or_else(AdminReply::Refused, |it| AdminReply::Layout(it.map(Box::new)))
             }
             AdminRequest::Lead { .. } if self.shared.leader().is_none() => {
                 AdminReply::Refused("this cluster has no leader".to_owned())
@@ -58,6 +58,10 @@ impl Node {
             AdminRequest::Hold { id, for_ms } => backup::on_hold(store, &mut self.shared, id, for_ms),
             AdminRequest::Restore { nodes, accepts_loss } => self.on_restore(store, &nodes, accepts_loss)?,
             AdminRequest::List(list) => return self.listings.start(store, &mut self.shared, token, list),
+            AdminRequest::WaitForRegions(wait) => {
+                self.regions.wait(&mut self.shared, token, &wait);
+                return Ok(());
+            }
             AdminRequest::Status => {
                 let mut status = Box::new(self.status());
                 status.moves.bytes_stored = self.bytes_stored(store);
@@ -141,6 +145,8 @@ impl Node {
             partitions_built: self.digests().filter(|digest| digest.is_built).count() as u32,
             moves: self.rebalancing.status(&self.shared, &self.hints),
             reaping: self.reaping.status(&self.shared),
+            region: self.shared.regions().map(|regions| regions.name.clone()).unwrap_or_default(),
+            regions: self.regions.status(&self.shared, &self.hints),
             index: self.admission.index.status(),
             quotas: self.quotas.usage(&self.shared),
             mark: self.shared.outbox.mark,
@@ -150,7 +156,7 @@ impl Node {
             partitions_dirty: self.antientropy.count_dirty(),
             keys: self.antientropy.trees.keys(),
             keys_damaged: 0,
-            keys_lost: self.healing.count_lost(),
+            keys_lost: self.healing.lost().count() as u64,
             in_flight: self.in_flight() as u64,
             counters: self.shared.outbox.counters.iter().map(|(name, count)| (*name, *count)).collect(),
         }

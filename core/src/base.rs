@@ -13,4 +13,4 @@ pub mod store;
 pub mod time;
 pub(crate) mod timers;
 
-pub use driftkv_config::{buckets, cluster as config, quota};
+pub use driftkv_config::{buckets, cluster as config, quota, regions};

@@ -49,8 +49,9 @@ use crate::repair::antientropy::AntiEntropy;
 use crate::repair::healing::Healing;
 use crate::repair::hints::Hints;
 use crate::repair::reap::{Reaping, Waiting};
+use crate::repair::regions::Regions;
 use crate::serve::admission::DiskAdmission;
-use crate::serve::coordinator::{FetchOp, Forwards, PutOp};
+use crate::serve::coordinator::{FetchOp, Forwards, PutOp, expired};
 use crate::serve::hedge::Hedge;
 use crate::serve::lead::{self, Lead};
 use crate::serve::listing::Listings;
@@ -58,7 +59,7 @@ use crate::serve::quotas::Quotas;
 use crate::serve::redis::Handover;
 use crate::serve::watch::Watches;
 use crate::shared::Shared;
-use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
+use crate::shared::effect::{BackupHold, Effect, Failure, Input, Origin, Request};
 use crate::shared::operation::Operation;
 use crate::shared::outbox::{Outbox, Release};
 use crate::shared::peers::Peers;
@@ -77,6 +78,7 @@ pub struct Node {
     pub(crate) lead: Lead,
     pub(crate) rebalancing: Rebalancing,
     pub(crate) reaping: Reaping,
+    pub(crate) regions: Regions,
     pub(crate) listings: Listings,
     pub(crate) watches: Watches,
     pub(crate) handover: Handover,
@@ -125,6 +127,7 @@ impl Node {
             lead: Lead::default(),
             healing: Healing::default(),
             rebalancing: Rebalancing::default(),
+            regions: Regions::default(),
             listings: Listings::default(),
             watches: Watches::default(),
             handover: Handover::default(),
@@ -143,6 +146,7 @@ impl Node {
         node.reaping.load_mark(store, &mut node.shared)?;
         node.load_layout(store)?;
         node.rebalancing.load(store, &mut node.shared)?;
+        node.regions.load(store, &mut node.shared)?;
         node.plan_trees();
         node.changes.load(store, &node.shared)?;
         if node.shared.restoring().is_some() {
@@ -182,7 +186,11 @@ impl Node {
         for (token, get) in self.watches.take_due(&self.shared, store) {
             self.on_client(store, token, true, self.shared.now(), Request::Get(get))?;
         }
+        for (origin, merge) in self.regions.take_merges(store, &mut self.shared, &mut self.reaping) {
+            self.start_put(store, origin, self.shared.now(), merge)?;
+        }
         self.heal(store)?;
+        self.regions.end_batch(store, &mut self.shared, &mut self.reaping);
         self.watches.interests.notify(&mut self.shared);
         self.covered.save(store);
         let commit = store.commit()?;
@@ -229,6 +237,7 @@ impl Node {
             self.lead.wake(&self.shared),
             self.watches.wake(&self.shared),
             self.handover.wake(),
+            self.regions.wake(&self.shared),
             self.rebalancing.wake(&self.shared, &self.admission),
             self.reaping.wake(&self.shared, &self.admission),
         ]
@@ -360,6 +369,10 @@ impl Node {
                 self.watches.add(&mut self.shared, token, at, watch);
                 Ok(())
             }
+            Input::Region(input) => {
+                self.regions.on_input(store, &mut self.shared, &self.reaping, *input);
+                Ok(())
+            }
             Input::Unwatch { token } => {
                 self.watches.cancel(self.shared.now(), token);
                 Ok(())
@@ -391,7 +404,7 @@ impl Node {
         } else if self.is_overloaded() {
             let in_flight = self.shared.settings.in_flight_max;
             self.shared.outbox.reply(Release::Now, token, Err(Failure::Overloaded { in_flight }));
-        } else if let Some(failure) = self.expired(at, &request) {
+        } else if let Some(failure) = expired(&self.shared, at, &request) {
             self.shared.outbox.reply(Release::Now, token, Err(failure));
         } else if self.is_hopeless(at, &request) && !has_priority {
             let in_flight = self.in_flight() as u32;
@@ -410,7 +423,7 @@ impl Node {
         }
         match request {
             Request::Get(get) => self.start_get(store, token, at, get),
-            Request::Put(put) => self.start_put(store, token, at, put),
+            Request::Put(put) => self.start_put(store, Origin::Client(token), at, put),
         }
     }
 
@@ -453,6 +466,10 @@ impl Node {
         self.take_own_handoffs(store)?;
         self.tick_rebalancing(store)?;
         self.quotas.tick(store, &self.shared)?;
+        let joined = self.regions.tick(store, &mut self.shared, (&self.admission, &self.hints, &self.healing))?;
+        if let Some(next) = joined.filter(|_| self.changes.is_idle()) {
+            self.changes.propose_steps(store, &mut self.shared, next);
+        }
         self.tick_reaping(store)
     }
 
@@ -468,7 +485,7 @@ impl Node {
 /// Whether a halted node may still let this out: only what does not rest on its disk.
 fn may_leave_halted(effect: &Effect) -> bool {
     match effect {
-        Effect::Send { .. } => false,
+        Effect::Send { .. } | Effect::Region(_) => false,
         Effect::Reply { outcome, .. } => outcome.is_err(),
         _ => true,
     }

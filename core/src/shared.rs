@@ -6,6 +6,7 @@
 //! - `outbox`, `operation`: what every protocol sends and reports through, and whose each operation is
 //! - `standing`, `members`, `partitions`, `peers`: whether this node may serve, who else is there, who owns
 //!   what, and who is reachable
+//! - `links`: which other regions answer
 //! - `respond`, `pace`: how requests are answered, and how fast
 //! - `rows`, `forwarded`: by which row of the layout a request goes, and the bytes of a forwarded one
 //!
@@ -13,6 +14,7 @@
 
 pub mod effect;
 pub(crate) mod forwarded;
+pub(crate) mod links;
 mod members;
 pub mod message;
 pub(crate) mod operation;
@@ -36,6 +38,7 @@ use crate::base::timers::Timers;
 use crate::placement::layout::{Layout, Leader};
 use crate::placement::ring::Ring;
 use effect::{BackupHold, Effect, Origin};
+use links::Links;
 use operation::Operation;
 use outbox::{Outbox, Release};
 use pace::Pace;
@@ -46,6 +49,7 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) outbox: Outbox,
     pub(crate) peers: Peers,
+    pub(crate) links: Links,
     pub(crate) layout: Option<Layout>,
     pub(crate) ring: Option<Ring>,
     pub(crate) timers: Timers<Operation>,
@@ -77,6 +81,7 @@ impl Shared {
             settings,
             outbox,
             peers,
+            links: Links::default(),
             layout: None,
             ring: None,
             timers: Timers::default(),
@@ -146,7 +151,7 @@ impl Shared {
 
     /// Reports that the messages of `op` serve `origin`, if tracing is on.
     pub(crate) fn runs(&mut self, origin: Origin, op: u64) {
-        if self.settings.is_traced && origin != Origin::Own {
+        if self.settings.is_traced && matches!(origin, Origin::Client(_) | Origin::Forwarded { .. }) {
             self.outbox.push(Release::Now, Effect::Runs { origin, op });
         }
     }

@@ -18,6 +18,7 @@ pub mod port;
 pub mod redis;
 pub mod reflection;
 pub mod refusal;
+pub mod regions;
 pub mod replies;
 pub mod request_budget;
 pub mod startup_gate;

@@ -121,6 +121,10 @@ pub struct Config {
     pub ignored: Vec<&'static str>,
     /// Whether faults may be injected.
     pub allow_faults: bool,
+    /// How long all that goes to other regions is held back.
+    pub region_delay_ms: u64,
+    /// How many keys may be pending for one region.
+    pub pending_keys_max: u32,
     /// Where traces go, and which requests start one.
     pub traces: Traces,
     /// The format of log lines.
@@ -201,6 +205,7 @@ impl Config {
             serves_redis: !self.redis.is_empty(),
             interpreter: Some(crate::api::redis::lua::interpret),
             reap_after_ms: self.reap_after_ms,
+            pending_keys_max: self.pending_keys_max as usize,
             is_traced: self.traces.collector.is_some(),
 
             seed: rand::random(),

@@ -16,15 +16,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Reply, Request, Watch, Watched};
+use driftkv_core::effect::{AdminReply, AdminRequest, Failure, RegionInput, Reply, Request, Watch, Watched};
 use driftkv_core::id::{CommitNo, Incarnation, Process};
-use driftkv_core::message::Envelope;
+use driftkv_core::message::{Envelope, RegionCall};
 use driftkv_core::time::Time;
 use driftkv_wire::traceparent::Caller;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::fairness::{Client, Clients, ReplyReservation, Tenant};
 use crate::metrics::{Metrics, Operation};
+use crate::regions;
 use crate::security::Permitted;
 use crate::store::monitor::Monitor;
 use crate::store::volume::Volume;
@@ -36,6 +37,7 @@ mod parking;
 mod readers;
 mod round_trips;
 mod sync;
+mod waiting_puts;
 mod watchdog;
 mod watchers;
 
@@ -152,6 +154,15 @@ pub enum Job {
         /// The peer.
         peer: Incarnation,
     },
+    /// Answer the call of another region.
+    RegionCall {
+        /// The call.
+        call: Box<RegionCall>,
+        /// Who waits for the reply.
+        caller: regions::Caller,
+    },
+    /// Take what has become of our stream to another region.
+    Region(Box<RegionInput>),
     /// Refuse new requests, finish those in flight, sync the last commit and end.
     Stop {
         /// When to give up on the requests that are still in flight.

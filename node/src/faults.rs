@@ -9,6 +9,7 @@
 //! Then `register` keeps it until its end. The other parts of the node ask for its effects:
 //! - The streams to peers ask [`Faults::outgoing`] about each message, and keep delayed copies in a
 //!   [`DelayLine`].
+//! - The streams between regions ask the same about each message in either direction (`regions`).
 //! - The readers of streams ask [`Faults::loses_incoming`], so that a cut holds at both ends.
 //! - The engine waits while [`Faults::paused`] is true, and moves its clock by [`Faults::skew_ms`].
 //! - The sync thread asks [`Faults::before_sync`] and [`Faults::hold_sync`].
@@ -95,6 +96,8 @@ struct Shared {
 #[derive(Debug)]
 struct State {
     members: Option<Membership>,
+    /// The names of the other regions.
+    regions: Vec<String>,
     register: Register,
 }
 
@@ -109,7 +112,7 @@ impl Faults {
             skew_ms: AtomicI64::new(0),
             active_count: AtomicUsize::new(0),
             disk_freed: Condvar::new(),
-            state: Mutex::new(State { members: None, register: Register::new(name) }),
+            state: Mutex::new(State { members: None, regions: Vec::new(), register: Register::new(name) }),
             changed: Notify::new(),
             paused: watch::Sender::new(false),
         }))
@@ -123,6 +126,11 @@ impl Faults {
     /// Sets the members. Until then every experiment is refused, because it cannot be checked.
     pub fn set_members(&self, members: Membership) {
         self.lock().members = Some(members);
+    }
+
+    /// Sets the other regions, which an experiment may name.
+    pub fn set_regions(&self, regions: Vec<String>) {
+        self.lock().regions = regions;
     }
 
     /// Starts the experiment in `text` and returns the status of all experiments.
@@ -294,6 +302,10 @@ impl Faults {
 /// case.
 fn check_quorum(state: &State, experiment: &Experiment) -> Result<(), FaultError> {
     let Membership { names, n, r, w } = state.members.as_ref().ok_or(FaultError::NoMembers)?;
+    let mut regions = experiment.faults.iter().filter_map(|fault| fault.region());
+    if let Some(name) = regions.find(|name| state.regions.iter().all(|known| known != name)) {
+        return Err(FaultError::NoRegion { name: name.to_owned() });
+    }
     let check = |experiment: &Experiment| experiment.quorum_check(names, *n as usize, *r as usize, *w as usize);
     check(experiment).map_err(|refusal| FaultError::Refused { refusal, others: Vec::new() })?;
     if experiment.disturbed(names).is_empty() {

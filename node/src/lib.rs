@@ -8,7 +8,7 @@
 //! - `server`: how a node starts and stops
 //! - `driver`: the loop that feeds core and makes its commits durable
 //! - `store`: the data directory and the database
-//! - `peers`: the streams between nodes
+//! - `peers`, `regions`: the streams between nodes, and to other regions
 //! - `api`: the services for clients, peers and operators
 //! - `security`: the certificates and rights of a secured node
 //! - `faults`, `metrics`, `traces`: what can be injected into a node and observed of it
@@ -21,6 +21,7 @@ pub mod fairness;
 pub mod faults;
 pub mod metrics;
 pub mod peers;
+pub mod regions;
 pub mod salvage;
 pub mod security;
 pub mod server;

@@ -23,6 +23,7 @@ use crate::metrics::requests::Requests;
 use crate::store::disk::Written;
 
 mod redis;
+mod regions;
 mod requests;
 pub mod scrape;
 pub mod store;
@@ -369,7 +370,7 @@ fn is_handover(failure: &Failure) -> bool {
 fn result(failure: &Failure) -> &'static str {
     match failure {
         Failure::QuorumNotReached { .. } => "quorum_not_reached",
-        Failure::DeadlineExceeded { .. } => "deadline_exceeded",
+        Failure::DeadlineExceeded { .. } | Failure::RegionSilent(_) => "deadline_exceeded",
         Failure::Overloaded { .. } => "overloaded",
         Failure::InvalidArgument(_) => "invalid_argument",
         Failure::TooLarge { .. } | Failure::TooManyNames { .. } => "too_large",

@@ -39,6 +39,7 @@ use crate::api::kv::KvService;
 use crate::api::peer::PeerApi;
 use crate::api::port::Port;
 use crate::api::reflection::reflection;
+use crate::api::regions::RegionApi;
 use crate::api::request_budget::Bounded;
 use crate::api::startup_gate::StartupGate;
 use crate::api::web::Web;
@@ -49,6 +50,7 @@ use crate::faults::Faults;
 use crate::peers::place::Place;
 use crate::peers::relocation;
 use crate::peers::{Identity, Peers, Quorums};
+use crate::regions::{Network, Regions};
 use crate::security::{self, PortKind, Reloader, Security};
 use crate::store::dir::DirError;
 use crate::store::progress::Progress;
@@ -168,10 +170,12 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     let (spans, exporting) = start_traces(&config);
     let index_bytes_max = config.index_bytes_max;
     let quotas = identity.security.as_ref().map(Security::quotas);
-    let parts =
-        Parts { node, store, syncer, clock, inbox, peers, faults: faults.clone(), spans, index_bytes_max, quotas };
+    let network = Network { faults: faults.clone(), delay: Duration::from_millis(config.region_delay_ms) };
+    let regions =
+        Regions::new(handle.clone(), network.clone(), identity.security.clone().zip(config.security_dir.clone()));
+    let parts = Parts { node, store, syncer, clock, inbox, peers, regions, faults, spans, index_bytes_max, quotas };
     let engine = start_engine(parts)?;
-    let redis = services.complete((peer_port, redis_port), &config, &handle, identity, faults);
+    let redis = services.complete((peer_port, redis_port), &config, &handle, identity, network);
     let ended = run(engine, stop, &handle, &mut services.tasks, redis).await;
     services.close().await;
     if let Some(exporting) = exporting {
@@ -345,9 +349,9 @@ impl Services {
         config: &Config,
         handle: &Handle,
         identity: Arc<Identity>,
-        faults: Faults,
+        network: Network,
     ) -> Option<redis::Listener> {
-        let scripts = redis::Scripts::default();
+        let (scripts, faults) = (redis::Scripts::default(), network.faults.clone());
         let peer =
             PeerServer::new(PeerApi::new(Arc::clone(&identity), faults.clone(), handle.clone(), scripts.clone()))
                 .max_decoding_message_size(FRAME_BYTES_MAX)
@@ -362,7 +366,7 @@ impl Services {
         ));
         let kv =
             KvApi::new(handle.clone(), config.cluster).with_buckets(config.buckets.clone()).with_name(&config.name);
-        self.kv.send_replace(Some(kv.clone().into_service()));
+        self.kv.send_replace(Some(kv.clone().into_service().with_regions(RegionApi::service(handle.clone(), network))));
         self.admin
             .send_replace(Some(AdminApi::new(handle.clone(), faults, config, Arc::clone(&identity)).into_service()));
         redis_port.map(|port| redis::Listener::start(port, config, kv, identity, scripts))

@@ -42,6 +42,16 @@ impl Process {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ClusterId(pub u128);
 
+impl std::fmt::Display for ClusterId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:032x}", self.0)
+    }
+}
+
+/// The identity of a cluster as a region. It is chosen when the region gets its name, and anew in a restore. 0 is none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct RegionId(pub u64);
+
 /// The identity of one client put, the same in all its retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct RequestId(pub u128);
@@ -114,6 +124,11 @@ impl Key {
     /// The address of a Redis key, which is apart from both.
     pub fn redis(bucket: &[u8], key: impl Into<Bytes>) -> Self {
         Key::new([&[REDIS_PREFIX], bucket].concat(), key)
+    }
+
+    /// What [`Key::bucket`] is for the values, the maps and the Redis keys of a bucket.
+    pub(crate) fn stored_buckets(name: &[u8]) -> [Vec<u8>; 3] {
+        [name.to_vec(), [&[MAP_PREFIX], name].concat(), [&[REDIS_PREFIX], name].concat()]
     }
 
     /// A copy to keep for long. The key of a request keeps the buffer of its whole message alive.

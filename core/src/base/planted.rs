@@ -374,6 +374,56 @@ pub enum Bug {
     StopForgetsNewcomers,
     /// A write that has lost one owner does not ask another that was away when it began (Redis keys).
     ReturnedOwnerIsNotAsked,
+    /// Only the coordinator of a put makes its key pending (Regions).
+    OnlyCoordinatorNotes,
+    /// A confirmation ends a pending key that has changed since (Regions).
+    ConfirmationEndsNewerState,
+    /// A new link begins no full sync (Regions).
+    NoFullSyncAtLink,
+    /// A new reader begins no full sync (Regions).
+    NoFullSyncAfterMove,
+    /// A change that finds the backlog full is forgotten (Regions).
+    FullBacklogForgets,
+    /// A damaged entry of the backlog begins no full sync (Regions).
+    LostBacklogIgnored,
+    /// A record without a good copy is not asked for in other regions (Regions).
+    LostRecordNotFetched,
+    /// What has come from one region is not sent to the others (Regions).
+    NoRelay,
+    /// A merge that differs from what came is not sent back (Regions).
+    MergeNeverSentBack,
+    /// The other owners and their fallbacks get a foreign state without the merge (Regions).
+    ForeignStateAsHint,
+    /// A write that waits for a region is confirmed while its key is pending (Regions).
+    WaitEndsAtOnce,
+    /// A shared key is dropped without the grants of other regions (Regions).
+    ReapsAlone,
+    /// The grant of another region counts although it came after the round began (Regions).
+    GrantDuringRound,
+    /// The grant of another region counts although it names other regions (Regions).
+    GrantOfOtherSharers,
+    /// A region drops what has expired by its own grant, and not by the earliest one (Regions).
+    OwnExpiryCounts,
+    /// A gateway takes a state whose token is from before its grant (Regions).
+    StaleTokenTaken,
+    /// A gateway takes the tokens of other processes (Regions).
+    TokenAtAnyProcess,
+    /// A state that was read under an old token travels under the newest one (Regions).
+    NewTokenOnOldState,
+    /// A node uses a token without asking whether it is still a member (Regions).
+    TokenUnconfirmed,
+    /// A region does not ask for a key that another has granted and it lacks (Regions).
+    StuckKeyNotFetched,
+    /// An increment absorbs old provisional ones in a shared map (Regions).
+    SharedProvisionalsJoin,
+    /// Two clusters that have both shared a bucket before are linked (Regions).
+    OldRegionJoins,
+    /// A newcomer is linked before all name the same regions (Regions).
+    NewcomerStartsEarly,
+    /// A restored cluster keeps its links (Regions).
+    RestoreKeepsLinks,
+    /// A restored cluster counts as a newcomer (Regions).
+    RestoredIsNewcomer,
 }
 
 #[cfg(feature = "planted")]

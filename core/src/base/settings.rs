@@ -58,6 +58,13 @@ pub struct Settings {
     pub dead_writers_max: usize,
     /// How many keys to reap a node keeps in memory. It finds the others on its disk later.
     pub reap_keys_max: usize,
+    /// How often a node greets other regions, and asks what has become of its pending keys. The timeouts between regions
+    /// are multiples of it.
+    pub region_interval_ms: u64,
+    /// How many keys may be pending for one region. Further changes are found by full syncs.
+    pub pending_keys_max: usize,
+    /// How often all shared keys are compared with the other regions.
+    pub full_sync_interval_ms: u64,
     /// The wall clock when the driver's time is 0, in milliseconds since 1970. Values expire and holds end by it.
     pub wall_at_zero_ms: u64,
     /// Whether the node reports which operation serves which request
@@ -97,6 +104,9 @@ impl Settings {
             reap_interval_ms: 100,
             dead_writers_max: 32,
             reap_keys_max: 1 << 19,
+            region_interval_ms: 1_000,
+            pending_keys_max: 1 << 20,
+            full_sync_interval_ms: 7 * 86_400_000,
             wall_at_zero_ms: 0,
             is_traced: false,
         }

@@ -19,6 +19,8 @@ pub enum Space {
     Data,
     /// `target incarnation (8) | storage key -> record`, held for other nodes.
     Hints,
+    /// `region (8) | record id (16) -> time`, for the keys that other regions may lack.
+    Backlog,
 }
 
 /// The disk failed, or holds what we did not write. The node must stop, because it may not
@@ -91,7 +93,7 @@ pub enum Found<T> {
 /// A synchronous ordered store. A method that returns a `Result` may block on a disk, and the others never do.
 /// All of them see the writes of the current batch.
 ///
-/// Damage in [`Space::Data`] is reported. Damaged hints and deduplication records count as absent. The rest of
+/// Damage in [`Space::Data`] is reported. Damaged hints, pending keys and deduplication records count as absent. The rest of
 /// [`Space::Meta`] is stored twice, and the loss of both copies is an error.
 pub trait Store {
     /// The value under `key`. A damaged record of [`Space::Data`] is an error here, so use [`Store::record`].
@@ -118,6 +120,9 @@ pub trait Store {
     fn damaged_count(&self) -> u64;
     /// How many hints were lost to damage since the store was opened.
     fn lost_hints(&self) -> u64;
+
+    /// The same for the entries of [`Space::Backlog`].
+    fn lost_pending_keys(&self) -> u64;
     /// Deletes the record `id` in the current batch, without its key.
     fn discard(&mut self, id: RecordId);
     /// Writes in the current batch.

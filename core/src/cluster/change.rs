@@ -215,7 +215,7 @@ impl LayoutChanges {
         let _ = self.propose(store, shared, Ask::to_lead(None, version, shared.now()));
     }
 
-    /// Proposes the next steps of moves. Nobody waits for the outcome.
+    /// Proposes the next steps of moves, or of joining a region. Nobody waits for the outcome.
     pub(crate) fn propose_steps(&mut self, store: &mut dyn Store, shared: &mut Shared, proposal: Layout) {
         let (at, until) = (shared.now(), shared.now().plus(CHANGE_MS));
         self.change = Some(Change { token: None, proposal, again: None, is_new: true, until, at, step: Step::Pausing });

@@ -108,6 +108,7 @@ impl Node {
                 );
             }
             Message::Reap(message) => self.on_reap(store, from, message)?,
+            Message::Relay(relay) => self.regions.on_relay(store, &mut self.shared, &mut self.reaping, from, relay),
             // These say something about one term only.
             Message::LeadTell(tell) if is_same_row => self.lead.on_report(&self.shared, from, tell),
             // Order: this check comes before the requests, which assume that both sides go by the same

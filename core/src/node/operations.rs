@@ -35,7 +35,8 @@ impl Node {
             | Owner::Comparison
             | Owner::Round
             | Owner::Change
-            | Owner::Progress => {}
+            | Owner::Progress
+            | Owner::Region => {}
         }
         Ok(())
     }
@@ -62,7 +63,8 @@ impl Node {
             | Owner::Copy
             | Owner::Healing
             | Owner::Comparison
-            | Owner::Round => {}
+            | Owner::Round
+            | Owner::Region => {}
         }
     }
 
@@ -80,7 +82,8 @@ impl Node {
             | Owner::Copy
             | Owner::Healing
             | Owner::Comparison
-            | Owner::Round => {}
+            | Owner::Round
+            | Owner::Region => {}
         }
     }
 
@@ -96,7 +99,7 @@ impl Node {
             Owner::Copy => self.rebalancing.awaits_part(op),
             Owner::Healing => self.healing.has(op),
             // These get their answers in messages of their own.
-            Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => false,
+            Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress | Owner::Region => false,
         })
     }
 
@@ -120,7 +123,8 @@ impl Node {
             | Owner::Comparison
             | Owner::Round
             | Owner::Change
-            | Owner::Progress => {}
+            | Owner::Progress
+            | Owner::Region => {}
         }
         Ok(())
     }
@@ -144,7 +148,8 @@ impl Node {
             | Owner::Comparison
             | Owner::Round
             | Owner::Change
-            | Owner::Progress => {}
+            | Owner::Progress
+            | Owner::Region => {}
         }
         Ok(())
     }
@@ -179,7 +184,8 @@ impl Node {
             | Owner::Comparison
             | Owner::Round
             | Owner::Change
-            | Owner::Progress => {}
+            | Owner::Progress
+            | Owner::Region => {}
         }
         Ok(())
     }
@@ -196,7 +202,7 @@ impl Node {
             // The next pass sends it again.
             Owner::Handoff => return self.hints.on_refused(op),
             Owner::Healing => self.healing.pending_question(op, to),
-            Owner::Copy | Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => None,
+            Owner::Copy | Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress | Owner::Region => None,
         };
         if let Some(request) = request {
             self.shared.outbox.send(Release::AfterSync, to, request);

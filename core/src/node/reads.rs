@@ -16,9 +16,9 @@ use crate::repair::antientropy::Needs;
 use crate::serve::admission::WRITE_BYTES;
 use crate::serve::listing::first_question;
 use crate::serve::listing::source::{Plan, Reading};
-use crate::shared::effect::{AdminRequest, Filter, Get, Input, Put, Request};
+use crate::shared::effect::{AdminRequest, Filter, Get, Input, Put, RegionInput, Request};
 use crate::shared::forwarded::{decode_forwarded_put, decode_get};
-use crate::shared::message::{ListAsk, Message, Move, Reap};
+use crate::shared::message::{ListAsk, Message, Move, Reap, RegionCall, RegionRequest};
 
 /// What one input will read and write. Each id has an entry in the index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -146,6 +146,12 @@ fn carried_bytes(input: &Input) -> Option<usize> {
         Input::Client { request: Request::Put(put), .. } => {
             Some(write(&put.key, put.context.len() + put.value.as_ref().map_or(0, Bytes::len)))
         }
+        Input::Region(input) => match &**input {
+            RegionInput::Call { call: RegionCall { request: RegionRequest::States { states, .. }, .. }, .. } => {
+                Some(states.iter().map(|(key, state)| write(key, state.len())).sum())
+            }
+            _ => None,
+        },
         Input::Peer { envelope, .. } => match &envelope.message {
             Message::Replicate(copy) => Some(write(&copy.key, copy.state.len() + copy.applied.len())),
             Message::Forward { put, .. } => Some(WRITE_BYTES + put.len()),

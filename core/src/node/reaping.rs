@@ -49,6 +49,8 @@ impl Node {
             healing,
             // The requests of a paused map have not begun.
             reaping,
+            // The foreign states that wait here have their tokens checked in the step that puts them.
+            regions,
             // These hold no state of a key.
             shared, minting, covered, admission, quotas,
             watches: _, handover: _, fence: _, changes: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
@@ -65,14 +67,14 @@ impl Node {
                     // A key is not granted while it has a hint, while its partition moves, or while it is damaged.
                     Owner::Handoff | Owner::Copy | Owner::Healing => {}
                     // These hold no state of a key.
-                    Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => {}
+                    Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress | Owner::Region => {}
                 }
             }
             busy
         };
         // Reaping notes its own writes by itself. Watches must not hear of them, because the repairs of their reads
         // would undo a drop that has not reached every owner.
-        let mut observers: [&mut dyn Observer; 2] = [antientropy, healing];
+        let mut observers: [&mut dyn Observer; 3] = [antientropy, healing, regions];
         let mut replica = Replica::new(store, shared, minting, covered, admission, quotas, &mut observers);
         let result = step(reaping, &mut replica, &InUse { hints, busy: &busy });
         reaping.take_reaped().iter().for_each(|key| lead.forget(key));

@@ -23,7 +23,7 @@ use crate::base::planted::{Bug, planted};
 mod model;
 
 /// What this program can do, as its handshakes say. From 5 on, a node pauses busy maps, and knows imports,
-/// quotas, Redis keys and times that are finer than a millisecond.
+/// quotas, Redis keys, regions and times that are finer than a millisecond.
 pub const LEVEL: u32 = 5;
 /// From this level on, a node reads maps and values with a time.
 pub const MAP_LEVEL: u32 = 4;

@@ -9,12 +9,14 @@
 
 mod assign;
 mod edit;
+mod regions;
 mod restore;
 mod slot;
 mod step;
 mod wire;
 
 pub use edit::{Edit, Order};
+pub use regions::{GreetedBucket, Greeting, Identity, Region, Regions, Sharing, Stage};
 pub use restore::Restored;
 pub use slot::{Joiner, Slot};
 pub use step::Progress;
@@ -22,7 +24,7 @@ pub use step::Progress;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::config::{Mode, PARTITIONS_MAX, REPLICAS_MAX, REPLICATION_FACTOR_MAX};
-use crate::base::id::{ClusterId, Incarnation, PartitionId};
+use crate::base::id::{ClusterId, Incarnation, PartitionId, RegionId};
 
 /// The longest name, zone or address of a member.
 pub const MEMBER_TEXT_BYTES_MAX: usize = 255;
@@ -163,6 +165,9 @@ pub enum LayoutError {
         "too few members would be left to own the partitions; first keep more of them with `driftkv layout drain {0} --undo --no-wait`, or replace the lost node by a new one"
     )]
     HeirsLeave(String),
+    /// The order about regions is not possible. The text says why, and what to do.
+    #[error("{0}")]
+    Regions(String),
     /// The limit for moves would stop them.
     #[error("a limit of {0} bytes a second is too low; the least is {MOVE_RATE_MIN}")]
     RateTooLow(u64),
@@ -213,6 +218,8 @@ pub struct Layout {
     pub move_rate: u64,
     /// The members that have left, the earliest first.
     pub former: Vec<Former>,
+    /// The other regions, and what is shared with them.
+    pub regions: Regions,
     /// The duties other than [`Duty::Own`].
     duties: BTreeMap<Incarnation, Duty>,
     /// For each partition its *row* of N slots, the first primary first.
@@ -251,6 +258,7 @@ impl Layout {
             decided: version,
             move_rate: MOVE_RATE_DEFAULT,
             former: Vec::new(),
+            regions: Regions::default(),
             duties: BTreeMap::new(),
             slots,
             goal: Vec::new(),
@@ -299,6 +307,17 @@ impl Layout {
         let version = self.version.checked_add(1).ok_or(LayoutError::VersionsExhausted(self.version))?;
         let leader = Some(Leader { incarnation, term: version, since_ms: at_ms, is_unsafe: false });
         Ok(Layout { version, decided: version, proposed_at_ms: at_ms, leader, ..self.clone() })
+    }
+
+    /// The next version, with these regions. It was proposed at `at_ms`.
+    pub(crate) fn with_regions(&self, regions: Regions, at_ms: u64) -> Result<Layout, LayoutError> {
+        let version = self.version.checked_add(1).ok_or(LayoutError::VersionsExhausted(self.version))?;
+        Ok(Layout { version, decided: version, proposed_at_ms: at_ms, regions, ..self.clone() })
+    }
+
+    /// An id for this region. A restore gives new incarnations, so no copy of the cluster gets the same one.
+    fn new_region_id(&self) -> RegionId {
+        RegionId((self.hash() as u64 >> 1).max(1))
     }
 
     /// The layout in which `members` have their shares, as if partitions could move at once. It moves few

@@ -273,9 +273,9 @@ impl Healing {
         self.verdicts.get(&id).is_some_and(|verdict| verdict.waits_for.is_empty())
     }
 
-    /// How many records no reader can heal.
-    pub(crate) fn count_lost(&self) -> u64 {
-        self.verdicts.values().filter(|verdict| verdict.waits_for.is_empty()).count() as u64
+    /// The records that no reader can heal.
+    pub(crate) fn lost(&self) -> impl Iterator<Item = RecordId> {
+        self.verdicts.iter().filter(|(_, verdict)| verdict.waits_for.is_empty()).map(|(id, _)| *id)
     }
 
     /// Gives up the damaged records at these positions. The answer comes when that is done.

@@ -12,6 +12,7 @@
 //!
 //! Of a map that lives, readers also drop the dead items and combine the per-actor counts (`data/map/combine`).
 //! One that is never idle (`reap/busy`) is paused for that (`reap/compaction`, `reap/pause`).
+//! A key that is shared also needs the grants of the other regions (`reap/regions`, `reap/deferred`).
 //!
 //! Invariant: when all members have granted a key, older states of it exist only on the network, and nobody
 //! takes those. So `node/reaping` must know all that holds a state, and `Message::is_stamped` all that sends one.
@@ -20,9 +21,11 @@ mod backlog;
 mod blockers;
 mod busy;
 mod compaction;
+mod deferred;
 mod grant;
 mod offer;
 mod pause;
+mod regions;
 mod round;
 mod scan;
 mod stamps;
@@ -43,7 +46,7 @@ use crate::data::part::start_of;
 use crate::data::record::{Encoded, Record};
 use crate::data::redis;
 use crate::serve::admission::DiskAdmission;
-use crate::serve::replica::{Observer, Replica, Written, load, stored};
+use crate::serve::replica::{Cause, Observer, Replica, Written, load, stored};
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
@@ -69,6 +72,8 @@ pub(crate) struct Reaping {
     scan: scan::Scan,
     blockers: blockers::Blockers,
     rounds: round::Rounds,
+    agreements: regions::Agreements,
+    deferred: deferred::Deferred,
     refusals: stamps::Refusals,
     grants: stamps::Grants,
     /// What this node has said for its present mark; empty if it was not asked in this boot.
@@ -98,6 +103,8 @@ impl Reaping {
             scan: scan::Scan::new(settings, now),
             blockers: Default::default(),
             rounds: Default::default(),
+            agreements: Default::default(),
+            deferred: Default::default(),
             refusals: Default::default(),
             grants: Default::default(),
             granted: Vec::new(),
@@ -155,7 +162,8 @@ impl Reaping {
     /// have been reachable for `reap_after_ms` since it was written.
     pub(crate) fn provisional_clock(&self, shared: &Shared, key: &Key) -> ProvisionalClock {
         let is_moving = !shared.moving(shared.partition_of(key)).is_empty();
-        ProvisionalClock { now: self.backlog.age, old_before: self.old_before, is_moving }
+        let may_lack_attempts = is_moving || (shared.is_shared(key) && !planted(Bug::SharedProvisionalsJoin));
+        ProvisionalClock { now: self.backlog.age, old_before: self.old_before, may_lack_attempts }
     }
 
     /// The record of `key`, which lies at `place`, has a new state.
@@ -208,7 +216,8 @@ impl Reaping {
 
     /// Does what is due. If it is time for a round, returns what to offer before [`Reaping::tick_round`].
     pub(crate) fn tick(&mut self, replica: &mut Replica, in_use: &InUse) -> Result<Option<Offer>, StoreError> {
-        self.scan.tick(replica.store, replica.shared, &mut self.backlog)?;
+        self.scan.add(self.deferred.tick(replica.store, replica.shared));
+        self.scan.tick(replica.store, replica.shared, &mut self.backlog, &mut self.deferred)?;
         self.tick_compaction(replica, in_use)?;
         if !std::mem::take(&mut self.is_prefetching) && replica.shared.now() < self.tick_at {
             return Ok(None);
@@ -306,7 +315,9 @@ impl Reaping {
                 dead.contains(&Actor { incarnation: replica.shared.me(), epoch: *epoch })
                     && !planted(Bug::OwnEpochOutlivesReap)
             });
-            self.save(replica, &key, hash, &Record { own_epoch, state: next });
+            self.save(replica.because(Cause::Local), &key, hash, &Record { own_epoch, state: next });
+            replica.cause = Cause::Repair;
+            self.compaction.iter_mut().filter(|it| it.key == key).for_each(|it| it.is_dropped = true);
             self.backlog.was_reaped(hash);
             self.reaped.push(key);
         }
@@ -343,7 +354,7 @@ impl Observer for Reaping {
 }
 
 /// Nothing can be reaped without this member anyway, so it needs no election.
-fn reap_coordinator(shared: &Shared) -> Option<Incarnation> {
+pub(crate) fn reap_coordinator(shared: &Shared) -> Option<Incarnation> {
     Some(shared.layout.as_ref()?.members.first()?.incarnation)
 }
 

@@ -233,7 +233,7 @@ impl DiskAdmission {
 /// Whether `put` replaces the write `dot`. The arguments are those of [`DiskAdmission::check_write`].
 pub(super) fn replaces(shared: &Shared, (put, context): (&Put, &Context), seen: &State, dot: Dot) -> bool {
     match put.intent {
-        Intent::Update | Intent::Transaction | Intent::AddSibling | Intent::Import => false,
+        Intent::Update | Intent::Transaction | Intent::AddSibling | Intent::Import | Intent::Merge => false,
         _ if shared.leader().is_some() || put.is_timed => true,
         Intent::WithContext => context.covers(dot),
         Intent::CreateOnly | Intent::OverwriteAll => seen.knows(dot),

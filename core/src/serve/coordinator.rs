@@ -17,6 +17,7 @@ use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
 use crate::serve::quorum::Quorum;
+use crate::shared::Shared;
 use crate::shared::effect::{Failure, Request};
 
 mod checks;
@@ -60,6 +61,33 @@ pub(crate) fn ordered_partitions<'a>(
         .chain(fetches.values().filter_map(|op| op.ordered_partition()))
 }
 
+/// The failure of a request whose time was over before it began; `None` if there is time left.
+pub(crate) fn expired(shared: &Shared, at: Time, request: &Request) -> Option<Failure> {
+    let cluster = &shared.settings.cluster;
+    let (timeout_ms, asked, default) = match request {
+        Request::Get(get) => (get.timeout_ms, get.r, cluster.read_quorum),
+        Request::Put(put) => (put.timeout_ms, put.w, cluster.write_quorum),
+    };
+    let needed = if asked == 0 { default } else { asked };
+    (shared.now() >= shared.deadline(at, timeout_ms)).then(|| Quorum::new(needed, true).failure(true, false))
+}
+
+/// The owners that this node suspects, if the quorum cannot be reached in time without them.
+/// They may only be slow: where nodes share a disk, it can stop all of them for a second.
+fn last_hopes(
+    shared: &Shared,
+    owners: Vec<Incarnation>,
+    quorum: &Quorum,
+    waiting: &Waiting,
+    here: impl IntoIterator<Item = (Incarnation, Option<Incarnation>)>,
+) -> Vec<Incarnation> {
+    if quorum.is_reached_with(waiting.hopeful().chain(here)) {
+        return Vec::new();
+    }
+    let may_help = |owner: &Incarnation| !waiting.waits_for(*owner) && shared.peers.may_be_slow(*owner);
+    owners.into_iter().filter(may_help).collect()
+}
+
 impl Node {
     pub(crate) fn route(&self, partition: PartitionId) -> Route {
         if self.shared.is_primary(partition, self.shared.me())
@@ -82,34 +110,6 @@ impl Node {
             Some(_) => Route::Here(Role::Fallback),
             None => Route::Nowhere,
         }
-    }
-
-    /// The failure of a request whose time was over before it began; `None` if there is time left.
-    pub(crate) fn expired(&self, at: Time, request: &Request) -> Option<Failure> {
-        let cluster = &self.shared.settings.cluster;
-        let (timeout_ms, asked, default) = match request {
-            Request::Get(get) => (get.timeout_ms, get.r, cluster.read_quorum),
-            Request::Put(put) => (put.timeout_ms, put.w, cluster.write_quorum),
-        };
-        let needed = if asked == 0 { default } else { asked };
-        (self.shared.now() >= self.shared.deadline(at, timeout_ms))
-            .then(|| Quorum::new(needed, true).failure(true, false))
-    }
-
-    /// The owners that this node suspects, if the quorum cannot be reached in time without them.
-    /// They may only be slow: where nodes share a disk, it can stop all of them for a second.
-    pub(crate) fn last_hopes(
-        &self,
-        owners: Vec<Incarnation>,
-        quorum: &Quorum,
-        waiting: &Waiting,
-        here: impl IntoIterator<Item = (Incarnation, Option<Incarnation>)>,
-    ) -> Vec<Incarnation> {
-        if quorum.is_reached_with(waiting.hopeful().chain(here)) {
-            return Vec::new();
-        }
-        let may_help = |owner: &Incarnation| !waiting.waits_for(*owner) && self.shared.peers.may_be_slow(*owner);
-        owners.into_iter().filter(may_help).collect()
     }
 
     /// Lets the operations that wait for `peer` turn to other nodes. Forwards to it fail.

@@ -31,7 +31,7 @@ use crate::shared::effect::Event;
 use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
 use crate::shared::outbox::Release;
 pub(crate) use local::{Loaded, Local, Replica, applied_here, load, replica, stored};
-pub(crate) use observer::{Observer, Written};
+pub(crate) use observer::{Cause, Observer, Written};
 
 impl Node {
     pub(crate) fn on_replicate(
@@ -119,7 +119,7 @@ impl Node {
         if replicate.purpose == Purpose::Repair && planted(Bug::RepairOverwrites) {
             local.record = Record::default();
         }
-        replica!(self, store).merge_data(&replicate.key, local, &incoming)?;
+        replica!(self, store).because(cause_of(replicate)).merge_data(&replicate.key, local, &incoming)?;
         Ok(Ok(()))
     }
 
@@ -283,5 +283,13 @@ impl Node {
         let is_leader_mode = self.shared.leader().is_some() && !planted(Bug::FullFollowerRefusesAll);
         Ok(self.admission.takes_merge(key, incoming, known)
             || (is_leader_mode && self.admission.takes_replacement(key, incoming, known)))
+    }
+}
+
+fn cause_of(replicate: &Replicate) -> Cause {
+    match replicate.purpose {
+        Purpose::Put => Cause::Replicated,
+        Purpose::Merge(from) => Cause::Region { from, hash: state_hash(&replicate.state) },
+        Purpose::Repair | Purpose::Handoff | Purpose::AntiEntropy => Cause::Repair,
     }
 }

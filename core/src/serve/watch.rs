@@ -92,7 +92,8 @@ impl Watches {
         if self.watches.len() >= WATCHES_MAX {
             return Err(Failure::OverShare(format!("this node holds {WATCHES_MAX} watches; try another one")));
         }
-        let since = Since::read(&watch.since, shared.cluster_id(), &watch.get.key, shared.leader().is_some());
+        let (key, has_leader) = (&watch.get.key, shared.leader().is_some());
+        let since = shared.read_token(key, |cluster| Since::read(&watch.since, cluster, key, has_leader));
         since.map_err(|malformed| Failure::BadContext(format!("since: {}", malformed.0)))
     }
 

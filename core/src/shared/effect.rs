@@ -7,6 +7,7 @@ mod admin;
 mod client;
 mod event;
 mod failure;
+mod regions;
 mod watch;
 
 use bytes::Bytes;
@@ -21,6 +22,7 @@ pub use admin::{BackupHold, Blocker, DamagedKey, Filter, List, Listed, MoveStatu
 pub use client::{Achieved, Answerer, Get, Intent, Put, ReadMode, Reply, Request};
 pub use event::Event;
 pub use failure::Failure;
+pub use regions::{RegionEffect, RegionInput, RegionStatus, RegionWait};
 pub use watch::{Watch, Watched};
 
 /// Something that happened to the node.
@@ -41,6 +43,8 @@ pub enum Input {
     LinkUp { peer: Incarnation, process: Process, synced: CommitNo, level: u32 },
     /// The stream to this peer is gone.
     LinkDown { peer: Incarnation },
+    /// Something from another region.
+    Region(Box<RegionInput>),
     /// A request of an operator. The answer carries the same `token`.
     Admin { token: u64, request: AdminRequest },
     /// Time passed.
@@ -88,6 +92,8 @@ pub enum AdminRequest {
     },
     /// The next keys of the ring. Clients may ask for this too.
     List(List),
+    /// Answer when other regions have a write. Clients ask for this.
+    WaitForRegions(Box<RegionWait>),
     /// Show the state of this node.
     Status,
     /// The digest of one partition as this node stores it.
@@ -216,6 +222,9 @@ pub struct Status {
     pub partitions_dirty: u32,
     pub moves: MoveStatus,
     pub reaping: ReapStatus,
+    /// The name of this region, and the others.
+    pub region: String,
+    pub regions: Vec<RegionStatus>,
     pub index: IndexStatus,
     pub quotas: Vec<QuotaUsage>,
     /// The last round of reaping, and the lowest mark of a copy that may be restored together with this disk.
@@ -241,7 +250,7 @@ pub enum AdminReply {
         hash: u128,
         was_adopted: bool,
     },
-    Layout(Option<Layout>),
+    Layout(Option<Box<Layout>>),
     /// The oldest one first.
     Layouts(Vec<Layout>),
     /// The change is chosen, and a majority has it on disk. `is_new` is false if the layout said all of
@@ -274,6 +283,8 @@ pub enum AdminReply {
     GaveUp(u64),
     Held(Option<BackupHold>),
     Listed(Result<Listed, Failure>),
+    /// Whether the regions have the write.
+    Delivered(Result<(), Failure>),
     /// Nothing was changed.
     Refused(String),
     /// Nobody knows whether the change will still happen.
@@ -293,6 +304,13 @@ pub enum Origin {
         from: Incarnation,
         /// The operation of that node.
         op: u64,
+    },
+    /// Another region, whose state this node merges as its gateway.
+    Region {
+        /// The gateway's number for the call.
+        call: u64,
+        /// The place of the state in it.
+        index: u32,
     },
 }
 
@@ -317,6 +335,7 @@ pub enum Effect {
         class: Class,
         envelope: Envelope,
     },
+    Region(Box<RegionEffect>),
     Observe(Event),
     /// The messages of `op` serve `origin`. Emitted only if [`crate::node::Settings::is_traced`] is
     /// set.

@@ -76,6 +76,7 @@ pub fn decode_forwarded_put(bytes: Bytes) -> Result<Put, Malformed> {
             4 => Intent::Update,
             5 => Intent::Import,
             6 => Intent::Transaction,
+            7 => Intent::Merge,
             _ => return Err(Malformed("unknown intent")),
         },
         request: RequestId(r.u128()?),
@@ -154,6 +155,7 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_outcome_unknown: bool) -> By
         }
         Err(Failure::Overloaded { in_flight }) => counts(3, [u64::from(*in_flight), 0, 0], false, ""),
         Err(Failure::OverShare(_)) => counts(3, [0; 3], false, ""),
+        Err(Failure::RegionSilent(_)) => counts(2, [0; 3], true, ""),
         Err(Failure::InvalidArgument(text)) => counts(4, [0; 3], false, text),
         Err(Failure::TooLarge { what, bytes, bytes_max }) => counts(5, [*bytes, *bytes_max, 0], false, what),
         Err(Failure::BadContext(text)) => counts(6, [0; 3], false, text),

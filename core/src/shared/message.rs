@@ -34,6 +34,7 @@
 //!               M is the first member; OldMark refuses a state that was sent before the last Ask
 //! busy map      P -> all     Pause             all -> P     Paused
 //!               P -> all     Resume            after the round of reaping
+//! regions       see `message/regions`
 //! anti-entropy  a -> b       TreeRoot          b -> a       TreeSame | TreeBranches
 //!               a -> b       TreeLeaves        b -> a       TreeKeys
 //!               a -> b       Replicate(AntiEntropy) and TreeWant
@@ -45,15 +46,18 @@
 
 mod moves;
 mod reap;
+mod regions;
 
 use bytes::Bytes;
 
 pub use crate::base::id::Mark;
-use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
+use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, Process, RegionId, RequestId};
 use crate::base::time::Time;
 use crate::placement::chain::{Ballot, Vote};
 pub use moves::{ListAsk, ListPart, ListedState, Move, Seen, Witness};
 pub use reap::{Candidate, PauseReport, Reap};
+pub use regions::{Checked, Delivery, FencingToken, Fingerprint, Grant, Note, NoteStep, Progress};
+pub use regions::{RegionAnswer, RegionCall, RegionReply, RegionRequest, Relay, RelayKind};
 
 /// Identifies a request that is traced across nodes (W3C Trace Context). Core neither reads nor
 /// sets it; the driver does.
@@ -99,6 +103,8 @@ impl Envelope {
 pub enum Purpose {
     /// A client waits for it.
     Put,
+    /// Another region waits for it, and has sent exactly this state.
+    Merge(RegionId),
     /// A read found the receiver behind. Under a leader, that includes the read of a delete or remove.
     Repair,
     /// A hint goes back to its owner.
@@ -270,6 +276,7 @@ pub enum Message {
     LeadTake,
     Move(Move),
     Reap(Reap),
+    Relay(Relay),
     Forward {
         op: u64,
         put: Bytes,
@@ -380,7 +387,7 @@ impl Message {
         match self {
             // A monotonic read waits for its repair, so that one does not travel in the background.
             Message::Replicate(r) if r.purpose == Purpose::Repair && r.op != 0 => Class::Foreground,
-            Message::Replicate(r) if r.purpose != Purpose::Put => Class::Background,
+            Message::Replicate(r) if !matches!(r.purpose, Purpose::Put | Purpose::Merge(_)) => Class::Background,
             Message::TreeRoot { .. }
             | Message::TreeSame { .. }
             | Message::TreeBranches { .. }

@@ -31,6 +31,8 @@ pub(crate) enum Owner {
     Change,
     /// The rebalance coordinator's own report of its progress.
     Progress,
+    /// A call to another region or from one, or a question to a member about that.
+    Region,
 }
 
 /// One operation. Operations are ordered by their numbers.

@@ -18,6 +18,7 @@ impl Shared {
         });
         match origin {
             Origin::Own => {}
+            Origin::Region { call, index } => self.links.merged.push((call, index, outcome.map(drop))),
             Origin::Client(token) => self.outbox.reply(release, token, outcome),
             Origin::Forwarded { from, op } => {
                 let outcome = encode_outcome(&outcome);

@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 use driftkv_core::config::REPLICAS_MAX;
 use driftkv_core::effect::{AdminReply, AdminRequest, DamagedKey, NodeState};
 use driftkv_core::id::{Incarnation, PartitionId};
+use driftkv_core::redis::Databases;
 use driftkv_proto::v1::admin_server::{Admin, AdminServer};
 use driftkv_proto::{FRAME_BYTES_MAX, v1};
 use tonic::{Request, Response, Status};
@@ -54,6 +55,7 @@ pub struct AdminApi {
     fence: Fence,
     identity: Arc<Identity>,
     data: PathBuf,
+    databases: Databases,
 }
 
 impl AdminApi {
@@ -65,7 +67,8 @@ impl AdminApi {
         let about = About { incarnation, name: config.name.clone(), zone, started_with };
         let (expected, fence) = (Expected::new(config, incarnation), Fence::default());
         let settings = expected::shared_settings(config);
-        AdminApi { handle, faults, about, settings, expected, fence, identity, data: config.data.clone() }
+        let (data, databases) = (config.data.clone(), config.redis.clone());
+        AdminApi { handle, faults, about, settings, expected, fence, identity, data, databases }
     }
 
     /// The service with its limits for messages.
@@ -104,7 +107,7 @@ impl AdminApi {
                 Ok(Response::new(admin::edit_reply(version, hash, is_new)))
             }
             AdminReply::Layout(preview) => {
-                let preview = Some(admin::layout(preview.as_ref()));
+                let preview = Some(admin::layout(preview.as_deref()));
                 Ok(Response::new(v1::EditLayoutReply { preview, ..v1::EditLayoutReply::default() }))
             }
             AdminReply::Outrun { version } => {
@@ -131,7 +134,7 @@ impl Admin for AdminApi {
 
     async fn get_layout(&self, _: Request<v1::GetLayoutRequest>) -> Result<Response<v1::Layout>, Status> {
         match self.ask(AdminRequest::GetLayout).await? {
-            AdminReply::Layout(layout) => Ok(Response::new(admin::layout(layout.as_ref()))),
+            AdminReply::Layout(layout) => Ok(Response::new(admin::layout(layout.as_deref()))),
             _ => Err(wrong_kind()),
         }
     }
@@ -150,6 +153,13 @@ impl Admin for AdminApi {
         self.fence.admit(request.metadata())?;
         let has_newcomers = !request.get_ref().newcomers.is_empty();
         let propose = admin::edit(request.into_inner(), unix_ms()).map_err(Status::invalid_argument)?;
+        if let AdminRequest::Propose { order, .. } | AdminRequest::Preview(order) = &propose
+            && let Some(declared) = &order.regions
+        {
+            declared
+                .check_databases(&self.databases)
+                .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        }
         if has_newcomers {
             relocation::check_growth(&self.identity).await.map_err(Status::failed_precondition)?;
         }
@@ -358,6 +368,7 @@ fn refused(error: FaultError) -> Status {
         FaultError::NotAllowed
         | FaultError::Unsupported(_)
         | FaultError::NoMembers
+        | FaultError::NoRegion { .. }
         | FaultError::Refused { .. }
         | FaultError::IdTaken { .. } => Status::failed_precondition(message),
     }

@@ -89,28 +89,28 @@ impl KvApi {
     pub async fn get(&self, mut call: CallInfo, get: v1::GetRequest) -> Result<Reserved<v1::GetReply>, Refusal> {
         let reply_bytes_max = get.reply_bytes_max;
         let get = Request::Get(client::get(get)?);
-        match self.ask("Get", &mut call, get).await? {
+        match self.ask("Get", &mut call, get, Vec::new()).await? {
             Wire::Get(reply) => call.reserve_within(reply, reply_bytes_max),
             _ => Err(Refusal::WrongReply),
         }
     }
 
     /// Writes a value.
-    pub async fn put(&self, mut call: CallInfo, put: v1::PutRequest) -> Result<v1::PutReply, Refusal> {
-        let put = Request::Put(client::put(put)?);
-        written(self.ask("Put", &mut call, put).await?)
+    pub async fn put(&self, mut call: CallInfo, mut put: v1::PutRequest) -> Result<v1::PutReply, Refusal> {
+        let (regions, put) = (std::mem::take(&mut put.wait_for), Request::Put(client::put(put)?));
+        written(self.ask("Put", &mut call, put, regions).await?)
     }
 
     /// Writes a tombstone.
-    pub async fn delete(&self, mut call: CallInfo, delete: v1::DeleteRequest) -> Result<v1::PutReply, Refusal> {
-        let delete = Request::Put(client::delete(delete)?);
-        written(self.ask("Delete", &mut call, delete).await?)
+    pub async fn delete(&self, mut call: CallInfo, mut delete: v1::DeleteRequest) -> Result<v1::PutReply, Refusal> {
+        let (regions, delete) = (std::mem::take(&mut delete.wait_for), Request::Put(client::delete(delete)?));
+        written(self.ask("Delete", &mut call, delete, regions).await?)
     }
 
     /// Changes a map.
-    pub async fn update(&self, mut call: CallInfo, update: v1::UpdateRequest) -> Result<v1::MapReply, Refusal> {
-        let update = Request::Put(client::update(update)?);
-        match self.ask("Update", &mut call, update).await? {
+    pub async fn update(&self, mut call: CallInfo, mut update: v1::UpdateRequest) -> Result<v1::MapReply, Refusal> {
+        let (regions, update) = (std::mem::take(&mut update.wait_for), Request::Put(client::update(update)?));
+        match self.ask("Update", &mut call, update, regions).await? {
             // The update is applied, so its reply is never refused. It is hardly larger than the request.
             Wire::Map(reply) => Ok(reply),
             _ => Err(Refusal::WrongReply),
@@ -121,7 +121,7 @@ impl KvApi {
     pub async fn get_map(&self, mut call: CallInfo, get: v1::GetRequest) -> Result<Reserved<v1::MapReply>, Refusal> {
         let reply_bytes_max = get.reply_bytes_max;
         let get = Request::Get(client::get_map(get)?);
-        match self.ask("GetMap", &mut call, get).await? {
+        match self.ask("GetMap", &mut call, get, Vec::new()).await? {
             Wire::Map(reply) => call.reserve_within(reply, reply_bytes_max),
             _ => Err(Refusal::WrongReply),
         }
@@ -170,8 +170,14 @@ impl KvApi {
         }
     }
 
-    /// Serves a request for one key. `name` is what the audit log calls it.
-    async fn ask(&self, name: &str, call: &mut CallInfo, mut request: Request) -> Result<Wire, Refusal> {
+    /// Serves a request for one key. `name` is what the audit log calls it. A put waits for `regions`.
+    async fn ask(
+        &self,
+        name: &str,
+        call: &mut CallInfo,
+        mut request: Request,
+        regions: Vec<String>,
+    ) -> Result<Wire, Refusal> {
         let (timeout_ms, id) = match &mut request {
             Request::Get(get) => (&mut get.timeout_ms, None),
             Request::Put(put) => (&mut put.timeout_ms, Some(put.request)),
@@ -179,7 +185,7 @@ impl KvApi {
         *timeout_ms = call.timeout_ms(*timeout_ms);
         let quorum = Quorum::of(&request, &self.cluster, &self.buckets);
         let request = call.pass.permit(name, request)?;
-        let reply = self.handle.client(request, call.trace).await?;
+        let reply = self.handle.client_waiting_for(request, call.trace, regions).await?;
         match answer::reply(reply, id, quorum, self.handle.layout_version()) {
             Wire::Error(error) => Err(error.into()),
             reply => Ok(reply),

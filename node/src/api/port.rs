@@ -7,6 +7,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use driftkv_proto::v1::{kv_server, regions_server};
 use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::body::Body;
@@ -117,7 +118,7 @@ where
 {
     fn route(&mut self, request: Request) -> BoxFuture<Response, Infallible> {
         let name = request.uri().path().split('/').nth(1).unwrap_or_default();
-        if name == S::NAME {
+        if name == S::NAME || (name == regions_server::SERVICE_NAME && S::NAME == kv_server::SERVICE_NAME) {
             return Box::pin(self.service.call(request));
         }
         if name == HealthServer::<HealthService>::NAME {

@@ -38,7 +38,7 @@ const CONTINUE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// gRPC puts a flag and a length before each message.
 pub(super) const PREFIX_BYTES: usize = 5;
 /// The methods whose callers send a stream of messages.
-pub(super) const STREAMS: [&str; 4] = ["Session", "Foreground", "Background", "ServerReflectionInfo"];
+pub(super) const STREAMS: [&str; 5] = ["Session", "Exchange", "Foreground", "Background", "ServerReflectionInfo"];
 
 /// The service of a port. It gets only whole messages.
 #[derive(Clone)]

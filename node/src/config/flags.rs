@@ -237,6 +237,10 @@ pub struct Flags {
     /// is twice --request-timeout-max
     #[arg(long, env = "DRIFTKV_REAP_AFTER", help_heading = CLUSTER, value_name = "DURATION")]
     pub reap_after: Option<Span>,
+    /// How many changed keys may wait for one other region. Further changes are found by comparing hashes
+    #[arg(long, env = "DRIFTKV_PENDING_KEYS_MAX", help_heading = WORK, value_name = "COUNT",
+          value_parser = clap::value_parser!(u32).range(2..), default_value_t = 1 << 20)]
+    pub pending_keys_max: u32,
     /// Time after which a silent replica is suspected and a fallback is asked instead
     #[arg(long, env = "DRIFTKV_REPLICA_TIMEOUT", help_heading = WORK, value_name = "DURATION",
           default_value_t = Span(500))]
@@ -268,6 +272,9 @@ pub struct Flags {
           value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = false)]
     pub allow_faults: bool,
+    /// Hold back all that goes to other regions by this time, to try distant regions on one machine
+    #[arg(long, env = "DRIFTKV_REGION_DELAY", help_heading = FAULTS, value_name = "DURATION")]
+    pub region_delay: Option<Span>,
 
     /// OpenTelemetry collector that receives traces by OTLP over gRPC. Without one, no traces are
     /// recorded

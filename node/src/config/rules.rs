@@ -76,6 +76,8 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         index_bytes_max: flags.index_bytes_max.or_else(|| Some(memory::allowed()? / 2)).unwrap_or(u64::MAX),
         ignored: ignored.into_iter().filter_map(|(flag, value)| value.map(|_| flag)).collect(),
         allow_faults: flags.allow_faults,
+        region_delay_ms: flags.region_delay.map_or(0, |span| span.0),
+        pending_keys_max: flags.pending_keys_max,
         start_anew: flags.start_anew,
         restore: flags.restore,
         restore_damaged: flags.restore_damaged,
@@ -198,6 +200,11 @@ impl Problems {
         self.span("--request-timeout", request);
         self.span("--request-timeout-max", request_max);
         self.span("--replica-timeout", flags.replica_timeout);
+        if let Some(span) = flags.region_delay.filter(|span| span.0 > 2_000) {
+            self.add(format!(
+                "--region-delay is {span}; allowed is at most 2s, or the other region would count as silent"
+            ));
+        }
         if let Some(span) = flags.reap_after.filter(|span| span.0 < 1_000) {
             self.add(format!("--reap-after is {span}; allowed is 1s or more"));
         }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use driftkv_core::effect::{AdminReply, Effect, Failure, Input};
+use driftkv_core::effect::{AdminReply, Effect, Failure, Input, RegionInput};
 use driftkv_core::id::CommitNo;
 use driftkv_core::node::Node;
 use driftkv_core::quota::UserQuota;
@@ -27,6 +27,7 @@ use super::{Budget, Clock, Inbox, Job, Liveness, Outcome, ReplyTo};
 use crate::faults::Faults;
 use crate::metrics::{Metrics, Operation, Stage};
 use crate::peers::Peers;
+use crate::regions::Regions;
 use crate::store::disk::{DiskStore, Headroom, Syncer};
 use crate::store::volume::{Space, Volume};
 use crate::telemetry;
@@ -66,6 +67,8 @@ pub struct Parts {
     pub inbox: Inbox,
     /// The streams to other nodes.
     pub peers: Peers,
+    /// The streams to other regions.
+    pub regions: Regions,
     /// The injected faults, of which the engine needs pauses, slow or failing syncs, and skewed
     /// clocks.
     pub faults: Faults,
@@ -100,6 +103,7 @@ pub struct Engine {
     index_bytes_max: u64,
     quotas: Option<watch::Receiver<Vec<UserQuota>>>,
     peers: Peers,
+    regions: Regions,
     faults: Faults,
     metrics: Metrics,
     round_trips: RoundTrips,
@@ -130,7 +134,8 @@ impl Engine {
     ///
     /// Errors: the store failed, and nothing was served.
     pub fn start(parts: Parts) -> Result<Engine, StoreError> {
-        let Parts { node, store, mut syncer, clock, inbox, peers, faults, spans, index_bytes_max, quotas } = parts;
+        let Parts { node, store, mut syncer, clock, inbox, peers, regions, faults, spans, index_bytes_max, quotas } =
+            parts;
         let Inbox { jobs, serving, layout_version, liveness, syncing, volume, monitor, metrics } = inbox;
         let no_thread = |error| StoreError(format!("cannot start the threads of the store: {error}"));
         let watchdog = Watchdog::start(liveness.clone(), syncing.clone()).map_err(no_thread)?;
@@ -154,6 +159,7 @@ impl Engine {
             index_bytes_max,
             quotas,
             peers,
+            regions,
             paused: faults.paused(),
             faults,
             watchers: Watchers::new(metrics.clone()),
@@ -390,6 +396,12 @@ impl Engine {
                 }
                 Some(Input::LinkDown { peer })
             }
+            Job::RegionCall { call, caller } => {
+                let input = RegionInput::Call { token, caller: caller.region.clone(), call: *call };
+                self.regions.expect(token, caller);
+                Some(Input::Region(Box::new(input)))
+            }
+            Job::Region(input) => Some(Input::Region(input)),
             Job::Stop { until } => {
                 self.node.begin_stop();
                 self.stop_at = Some(until);
@@ -434,7 +446,11 @@ impl Engine {
                     self.metrics.event(&event);
                     telemetry::event(event, |incarnation| self.peers.name(incarnation));
                 }
-                Effect::Connect(layout) => self.peers.connect(&layout),
+                Effect::Region(effect) => self.regions.deliver(*effect),
+                Effect::Connect(layout) => {
+                    self.peers.connect(&layout);
+                    self.regions.connect(&layout);
+                }
                 Effect::Halt(why) => self.halted = Some(why),
             }
         }

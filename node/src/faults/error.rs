@@ -19,6 +19,12 @@ pub enum FaultError {
     /// The node does not know the members yet, so it cannot check the names in the experiment.
     #[error("this node is not part of a cluster yet, so the experiment cannot be checked: bootstrap it first")]
     NoMembers,
+    /// The experiment names a region that the cluster has not declared.
+    #[error("this cluster has declared no other region `{name}`; `driftkv region status` shows those that it has")]
+    NoRegion {
+        /// The name in question.
+        name: String,
+    },
     /// The experiment names unknown nodes, or it would break the quorum.
     #[error("{}{}", .refusal.placed(), counted_with(.others))]
     Refused {

@@ -16,6 +16,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 
+use super::regions;
 use super::store::Figures;
 use super::values::{counters, family, gauge};
 use crate::driver::Handle;
@@ -103,6 +104,7 @@ impl Snapshot {
             register_quotas(&mut registry, status);
             register_moves(&mut registry, status);
             register_reaping(&mut registry, status);
+            regions::register(&mut registry, &status.regions);
         }
         registry
     }

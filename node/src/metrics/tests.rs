@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
-use driftkv_core::effect::{Achieved, Event, Failure, IndexStatus, NodeState, PeerStatus, Reply, Status};
+use driftkv_core::effect::{Achieved, Event, Failure, IndexStatus, NodeState, PeerStatus, RegionStatus, Reply, Status};
 use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::layout::Leader;
 use driftkv_log::Stats;
@@ -35,6 +35,8 @@ fn status() -> Status {
     };
     Status {
         reaping: Default::default(),
+        region: "eu".to_owned(),
+        regions: vec![RegionStatus { name: "us".to_owned(), ..RegionStatus::default() }],
         index: IndexStatus { bytes: 95, bytes_max: 100, is_full: true },
         leader: Some(Leader { incarnation: PEER, term: 1, since_ms: 0, is_unsafe: false }),
         leads: false,

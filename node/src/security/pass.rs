@@ -11,7 +11,7 @@ use bytes::Bytes;
 use driftkv_core::effect::{Request, Watch};
 use driftkv_core::id::Key;
 use driftkv_proto::BUCKET_DEFAULT;
-use driftkv_proto::security::{Mode, Right, token_hash};
+use driftkv_proto::security::{Mode, Right, region_user, token_hash};
 use driftkv_proto::v1::{self, ErrorCode};
 use ring::hmac;
 use tokio::sync::{Notify, watch};
@@ -97,6 +97,11 @@ impl Permitted {
 }
 
 impl<T> Permitted<T> {
+    /// The request.
+    pub fn request(&self) -> &T {
+        &self.0
+    }
+
     /// The request, and who sends it to a secured node.
     pub fn into_parts(self) -> (T, Option<Tenant>) {
         (self.0, self.1)
@@ -113,7 +118,7 @@ impl AuthContext {
         token: Option<&[u8]>,
     ) -> Result<AuthContext, v1::Error> {
         let (security, states, hash) = (security.clone(), security.0.state.subscribe(), token.map(token_hash));
-        let is_session = call == "Session";
+        let is_session = call == "Session" || call == "Exchange";
         let mut checked = Checked {
             security,
             states,
@@ -203,6 +208,20 @@ impl AuthContext {
     pub fn may_watch(&mut self, key: &Key) -> Result<(), v1::Error> {
         self.renew("Watch")?;
         self.0.as_mut().map_or(Ok(()), |checked| checked.demand("Watch", Right::Read, Some(&key.bucket_name())))
+    }
+
+    /// Judges a caller that speaks for another region. Without a token, one gets here only in the mode Optional.
+    pub fn permit_region(&mut self, region: &str) -> Result<(), v1::Error> {
+        self.renew("Exchange")?;
+        let Some(checked) = self.0.as_ref().filter(|checked| checked.holder.is_some()) else { return Ok(()) };
+        if matches!(&checked.holder, Some(Holder::User { user, .. }) if user.name == region_user(region)) {
+            return Ok(());
+        }
+        Err(checked.refuse(
+            Reason::NoRight,
+            &checked.line("Exchange"),
+            format!("this is no token of the region {region}"),
+        ))
     }
 
     /// Judges a listing, and takes the signature off its page token.

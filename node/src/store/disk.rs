@@ -24,11 +24,12 @@ use super::syncer::failed;
 use super::uncached::Uncached;
 use super::{LOST, NOT_LOST, anew, convert, volume};
 
-/// The keyspaces of `Meta`, `Data` and `Hints`. The keys of `Data` begin with their hash. Hints begin with their target,
-/// and `Meta` with a word.
-const KEYSPACES: [Keyspace; 3] = [
+/// The keyspaces of `Meta`, `Data`, `Hints` and `Backlog`. The keys of `Data` begin with their hash. Hints begin with their
+/// target, pending keys with their region, and `Meta` with a word.
+const KEYSPACES: [Keyspace; 4] = [
     Keyspace { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: on_damage_to_meta },
     Keyspace { is_grouped: false, describe: tag_and_flags, labelled: Some(bucket_in), on_damage: |_| OnDamage::Report },
+    Keyspace { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: |_| OnDamage::Forget },
     Keyspace { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: |_| OnDamage::Forget },
 ];
 /// The flags of a record.
@@ -139,6 +140,7 @@ pub(super) fn keyspace(space: Space) -> u8 {
         Space::Meta => 0,
         Space::Data => DATA,
         Space::Hints => 2,
+        Space::Backlog => 3,
     }
 }
 
@@ -261,6 +263,11 @@ impl Store for DiskStore {
 
     fn lost_hints(&self) -> u64 {
         Forgotten::of(&self.log.reader().stats()).hints
+    }
+
+    fn lost_pending_keys(&self) -> u64 {
+        let [.., pending_keys] = self.log.reader().stats().forgotten;
+        pending_keys
     }
 
     fn discard(&mut self, id: RecordId) {

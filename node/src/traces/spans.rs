@@ -208,7 +208,7 @@ impl Spans {
     /// Records that core's operation `op` serves `origin`.
     pub fn runs(&mut self, origin: Origin, op: u64) {
         let open = match origin {
-            Origin::Own => None,
+            Origin::Own | Origin::Region { .. } => None,
             Origin::Client(token) => self.clients.get(&token),
             Origin::Forwarded { from, op } => self.asked.get(&(from, op)),
         };

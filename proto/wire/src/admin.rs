@@ -15,7 +15,7 @@ use driftkv_core::quota::QuotaUsage;
 use driftkv_proto::v1;
 use prost::Message;
 
-use super::client;
+use super::{client, regions};
 
 /// How many keys one peek may ask for.
 const PEEK_KEYS_MAX: usize = 1_000;
@@ -103,7 +103,8 @@ pub fn layout(layout: Option<&Layout>) -> v1::Layout {
         leader: layout.leader.map_or(0, |leader| leader.incarnation.0),
         term: layout.leader.map_or(0, |leader| leader.term),
         leader_since_ms: layout.leader.map_or(0, |leader| leader.since_ms),
-        ..Default::default()
+        regions: regions::declared(&layout.regions),
+        regions_gone: regions::gone(&layout.regions),
     }
 }
 
@@ -155,7 +156,10 @@ pub fn state(state: NodeState) -> driftkv_proto::NodeState {
 ///
 /// Errors: a sentence for the operator, if an address is none. Nothing has changed.
 pub fn edit(request: v1::EditLayoutRequest, at_ms: u64) -> Result<AdminRequest, String> {
+    let gone = |id: &Bytes| regions::cluster_from_wire(id).ok_or("regions_gone: a cluster id has 16 bytes");
     let order = Order {
+        regions_gone: request.regions_gone.iter().map(gone).collect::<Result<_, _>>()?,
+        regions: request.regions.map(regions::declaration).transpose()?,
         edits: request.edits.into_iter().map(member_edit).collect::<Result<_, _>>()?,
         newcomers: request.newcomers.into_iter().map(newcomer).collect::<Result<_, _>>()?,
         lost: request.lost.into_iter().map(Incarnation).collect(),
@@ -284,6 +288,8 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
         counters: status.counters.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
         zone: status.zone.unwrap_or_else(|| about.zone.clone()),
         peers: status.peers.into_iter().map(peer).collect(),
+        region: status.region,
+        regions: status.regions.into_iter().map(regions::status).collect(),
         started_with: Some(about.started_with.clone()),
         ..v1::StatusReply::default()
     }

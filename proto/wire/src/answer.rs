@@ -194,7 +194,7 @@ fn achieved_to_wire(achieved: &Achieved, quorum: Quorum) -> v1::Achieved {
 fn code(failure: &Failure) -> ErrorCode {
     match failure {
         Failure::QuorumNotReached { .. } | Failure::Damaged { .. } => ErrorCode::QuorumNotReached,
-        Failure::DeadlineExceeded { .. } => ErrorCode::DeadlineExceeded,
+        Failure::DeadlineExceeded { .. } | Failure::RegionSilent(_) => ErrorCode::DeadlineExceeded,
         Failure::Overloaded { .. } | Failure::OverShare(_) => ErrorCode::Overloaded,
         Failure::InvalidArgument(_) => ErrorCode::InvalidArgument,
         Failure::TooLarge { .. } | Failure::TooManyNames { .. } => ErrorCode::TooLarge,

@@ -10,6 +10,7 @@ pub mod answer;
 pub mod client;
 pub mod inspect;
 pub mod page;
+pub mod regions;
 
 mod moves;
 mod reap;
@@ -20,7 +21,7 @@ pub mod traceparent;
 use bytes::Bytes;
 use driftkv_core::chain::Ballot;
 use driftkv_core::config::KEY_BYTES_CEILING;
-use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
+use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RegionId, RequestId};
 use driftkv_core::message::Handover;
 use driftkv_core::message::{BootMark, Envelope, Fetch, FetchReply, LeadTell, Message, Purpose, Refusal, Replicate};
 use driftkv_core::time::Time;
@@ -119,6 +120,7 @@ fn message_to_wire(message: Message) -> Wire {
         }),
         Message::LeadTake => Wire::LeadTake(v1::LeadTake {}),
         Message::Reap(message) => Wire::Reap(reap::to_wire(message)),
+        Message::Relay(relay) => Wire::Relay(regions::relay_to_wire(relay)),
         Message::Move(message) => Wire::Move(moves::to_wire(message)),
         Message::Forward { op, put, remaining_ms } => Wire::Forward(v1::Forward { op, put, remaining_ms }),
         Message::ForwardReply { op, outcome } => Wire::ForwardReply(v1::ForwardReply { op, outcome }),
@@ -212,7 +214,7 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
         }),
         Wire::LeadTake(_) => Message::LeadTake,
         Wire::Reap(m) => Message::Reap(reap::from_wire(m)?),
-        Wire::Relay(_) => return Err(Malformed("relay: this node knows no regions")),
+        Wire::Relay(m) => Message::Relay(regions::relay_from_wire(m)?),
         Wire::Move(m) => Message::Move(moves::from_wire(m)?),
         Wire::Forward(m) => Message::Forward { op: m.op, put: m.put, remaining_ms: m.remaining_ms },
         Wire::ForwardReply(m) => Message::ForwardReply { op: m.op, outcome: m.outcome },
@@ -281,13 +283,13 @@ fn replicate_to_wire(m: Replicate) -> v1::Replicate {
         hint_for: m.hint_for.map_or(0, |target| target.0),
         remaining_ms: m.remaining_ms,
         purpose: match m.purpose {
-            Purpose::Put => 0,
+            Purpose::Put | Purpose::Merge(_) => 0,
             Purpose::Repair => 1,
             Purpose::Handoff => 2,
             Purpose::AntiEntropy => 3,
         },
         applied: m.applied,
-        from_region: 0,
+        from_region: if let Purpose::Merge(region) = m.purpose { region.0 } else { 0 },
     }
 }
 
@@ -299,6 +301,7 @@ fn replicate_from_wire(m: v1::Replicate) -> Result<Replicate, Malformed> {
         hint_for: (m.hint_for != 0).then_some(Incarnation(m.hint_for)),
         remaining_ms: m.remaining_ms,
         purpose: match m.purpose {
+            0 if m.from_region != 0 => Purpose::Merge(RegionId(m.from_region)),
             0 => Purpose::Put,
             1 => Purpose::Repair,
             2 => Purpose::Handoff,

@@ -33,7 +33,13 @@ fn partition() -> impl Strategy<Value = PartitionId> {
 }
 
 fn purpose() -> impl Strategy<Value = Purpose> {
-    prop_oneof![Just(Purpose::Put), Just(Purpose::Repair), Just(Purpose::Handoff), Just(Purpose::AntiEntropy)]
+    prop_oneof![
+        Just(Purpose::Put),
+        Just(Purpose::Merge(driftkv_core::id::RegionId(7))),
+        Just(Purpose::Repair),
+        Just(Purpose::Handoff),
+        Just(Purpose::AntiEntropy)
+    ]
 }
 
 fn refusal() -> impl Strategy<Value = Refusal> {

@@ -308,7 +308,12 @@ impl Facts {
         match sent.put.intent {
             Intent::WithContext => covers(&sent.context, dot) && sent.seen.contains(&other),
             Intent::OverwriteAll => self.mints_of(key, request).any(|(_, m)| hides(&m.after, dot)),
-            Intent::AddSibling | Intent::Import | Intent::CreateOnly | Intent::Update | Intent::Transaction => false,
+            Intent::AddSibling
+            | Intent::Import
+            | Intent::CreateOnly
+            | Intent::Update
+            | Intent::Transaction
+            | Intent::Merge => false,
         }
     }
 
@@ -330,7 +335,6 @@ impl Facts {
     }
 }
 
-/// The layout that a write stores as the newest one, if it does.
 /// The layout that this write stores, if any.
 pub fn layout_in(write: &Write) -> Option<Layout> {
     let bytes = write.new.as_ref().filter(|_| write.space == Space::Meta && write.key == "layout")?;
@@ -363,7 +367,7 @@ pub fn hides(state: &State, dot: Dot) -> bool {
 /// deletes.
 pub fn state_of(space: Space, place: &Bytes, value: Option<&Bytes>) -> Option<(Key, State)> {
     let storage_key = match space {
-        Space::Meta => return None,
+        Space::Meta | Space::Backlog => return None,
         Space::Data => place.clone(),
         Space::Hints => place.slice(8..),
     };

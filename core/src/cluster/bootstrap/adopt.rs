@@ -29,6 +29,7 @@ impl Node {
             fence::forget_halt(store, &mut self.shared);
         }
         let before = self.use_layout(layout);
+        self.regions.follow_layout(store, &mut self.shared, before.as_ref());
         self.follow_layout(store, before.as_ref())?;
         self.changes.end_adoption(&mut self.shared);
         Ok(())

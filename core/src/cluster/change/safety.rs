@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::id::{Incarnation, PartitionId};
+use crate::placement::chain::LEVEL;
 use crate::placement::layout::{Layout, Leader, Order, Slot};
 use crate::shared::Shared;
 
@@ -16,6 +17,7 @@ pub(crate) fn next_layout(shared: &Shared, layout: &Layout, order: &Order, at_ms
     if order.lost.contains(&shared.me()) {
         return Err("a node cannot declare itself lost; ask another member".to_owned());
     }
+    check_regions(shared, layout, order)?;
     let mut proposal = layout.edited(order, at_ms).map_err(|error| error.to_string())?;
     if shared.hold.is_some() && !proposal.decides_like(layout) {
         return Err("the members cannot change while a backup holds them; wait, or release the hold".to_owned());
@@ -34,6 +36,19 @@ pub(crate) fn next_layout(shared: &Shared, layout: &Layout, order: &Order, at_ms
         proposal.leader = Some(Leader { incarnation, since_ms, term: proposal.version, ..leader });
     }
     Ok(proposal)
+}
+
+/// Refuses a declaration that breaks a rule, and the first one while a member might not be able to read it.
+fn check_regions(shared: &Shared, layout: &Layout, order: &Order) -> Result<(), String> {
+    let Some(declared) = &order.regions else { return Ok(()) };
+    declared.check(&shared.settings.cluster).map_err(|error| error.to_string())?;
+    if !layout.regions.is_empty() || shared.is_upgraded() {
+        return Ok(());
+    }
+    Err(match shared.member_below(LEVEL) {
+        Some(old) => format!("{old} runs a release without regions; upgrade all nodes first"),
+        None => "the first declaration of regions needs all nodes; repeat this once they are connected".to_owned(),
+    })
 }
 
 /// Refuses to lead while this node lacks partitions. A leader counts its own disk.

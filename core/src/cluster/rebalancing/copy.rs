@@ -25,7 +25,7 @@ use crate::base::time::Time;
 use crate::data::causality::State;
 use crate::placement::layout::Slot;
 use crate::serve::admission::DiskAdmission;
-use crate::serve::replica::Replica;
+use crate::serve::replica::{Cause, Replica};
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Move};
@@ -234,7 +234,7 @@ impl Rebalancing {
                 self.postpone_copy(replica.shared, replica.admission, op);
                 return Ok(());
             };
-            replica.merge_data(&key, local, &state)?;
+            replica.because(Cause::Local).merge_data(&key, local, &state)?;
         }
         replica.covered.import(replica.store, dedup_records)?;
         let (earliest_us, cost_us) =

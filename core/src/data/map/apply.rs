@@ -54,9 +54,9 @@ pub(crate) struct ProvisionalClock {
     pub(crate) now: Time,
     /// Repair has had enough time to settle the provisional increments from before this time.
     pub(crate) old_before: Time,
-    /// Whether the partition moves. The dedup record of a first attempt may then be on its way, so no
-    /// provisional increment joins a per-actor count.
-    pub(crate) is_moving: bool,
+    /// Whether the dedup record of a first attempt may be on its way with a move, or be in another region. No
+    /// provisional increment joins a per-actor count then.
+    pub(crate) may_lack_attempts: bool,
 }
 
 /// An update that was written.
@@ -272,7 +272,7 @@ impl Writing {
     fn old_provisional(&self, dot: Dot, payload: &Payload) -> Option<i64> {
         let Part::Provisional { amount, at } = part_of(payload)? else { return None };
         let is_own = dot.actor == self.author.actor || planted(Bug::ForeignProvisionalsJoin);
-        (is_own && at < self.author.provisional_clock.old_before && !self.author.provisional_clock.is_moving)
+        (is_own && at < self.author.provisional_clock.old_before && !self.author.provisional_clock.may_lack_attempts)
             .then_some(amount)
     }
 

@@ -76,13 +76,19 @@ pub(crate) fn is_wasteful(garbage: usize, useful: usize, garbage_max: usize) -> 
 
 /// Whether a round would take a fifth off a busy map, and `least` dots and writers more. `old` covers what the map knew
 /// `reapAfter` ago. The shares of those who have written since do not count, because they would be back at once.
-pub(crate) fn is_worth_a_pause(state: &State, old: &Context, least: usize) -> bool {
+/// In a shared map, only a round removes old provisional increments, so these count in any case.
+pub(crate) fn is_worth_a_pause(state: &State, old: &Context, least: usize, is_shared: bool) -> bool {
     let lifetimes = Lifetimes::of(state);
     let is_idle = |dot: Dot| old.covers(Dot { counter: state.top(dot.actor), ..dot });
     let mut useful = state.dots().filter(|(_, payload)| lifetimes.until(payload) > 0).count();
     for shares in groups(state, &lifetimes.baselines).into_values() {
         if shares.iter().any(|(_, payload)| actor_count_of(payload).is_some()) {
-            useful -= shares.iter().filter(|(dot, _)| is_idle(*dot)).count().saturating_sub(1);
+            let stays_old = |dot: Dot, payload| is_shared && actor_count_of(payload).is_none() && old.covers(dot);
+            useful -= shares
+                .iter()
+                .filter(|(dot, payload)| is_idle(*dot) || stays_old(*dot, payload))
+                .count()
+                .saturating_sub(1);
         }
     }
     let garbage = state.dots().count() - useful + state.writer_count() - writers_with_dots(state).len();

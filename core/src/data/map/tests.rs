@@ -242,7 +242,7 @@ fn provisionals_are_limited_and_join_the_actor_count_when_they_are_old() {
         assert_eq!(applied.has_lacked_space, request >= PROVISIONALS_MAX);
         state = applied.state;
     }
-    let provisional_clock = ProvisionalClock { now: Time(9), old_before: Time(1), is_moving: false };
+    let provisional_clock = ProvisionalClock { now: Time(9), old_before: Time(1), may_lack_attempts: false };
     let [own, other] = [0, 1].map(|node| write(&state, &add, Author { provisional_clock, ..author(node, 0, 999) }));
     assert_eq!([&own, &other].map(|state| (count_at(state, 0), state.dots().count())), [(267, 1), (267, 258)]);
 }

@@ -41,7 +41,7 @@ pub enum Flaw {
 /// The pairs of all spaces at one moment.
 #[derive(Clone, Debug, Default)]
 struct Contents {
-    pairs: [BTreeMap<Bytes, Bytes>; 3],
+    pairs: [BTreeMap<Bytes, Bytes>; 4],
     /// The storage key of each record.
     index: BTreeMap<RecordId, Bytes>,
     flaws: BTreeMap<RecordId, Flaw>,
@@ -63,6 +63,9 @@ pub struct MemStore {
     /// The damaged hints that nothing has met yet.
     unnoticed_hints: RefCell<BTreeSet<Bytes>>,
     lost_hints: Cell<u64>,
+    /// The damaged pending keys that nothing has met yet. A crash does not heal them.
+    unnoticed_pending: Cell<u64>,
+    lost_pending: Cell<u64>,
 }
 
 impl MemStore {
@@ -92,6 +95,7 @@ impl MemStore {
         self.noticed.take();
         self.unnoticed_hints.take();
         self.lost_hints.take();
+        self.lost_pending.take();
         durable
     }
 
@@ -110,6 +114,7 @@ impl MemStore {
             }
         }
         self.unnoticed_hints.get_mut().extend((space == Space::Hints).then(|| key.clone()));
+        *self.unnoticed_pending.get_mut() += u64::from(space == Space::Backlog);
         true
     }
 
@@ -125,6 +130,7 @@ impl MemStore {
     pub fn scrub(&self) {
         self.noticed.borrow_mut().extend(self.view.flaws.keys());
         self.notice_hints(|_| true);
+        self.notice_pending();
     }
 
     /// The pairs of `space` as they were written, with the damaged records. This notices no damage.
@@ -172,6 +178,10 @@ impl MemStore {
         let count = unnoticed.len();
         unnoticed.retain(|key| !is_met(key));
         self.lost_hints.set(self.lost_hints.get() + (count - unnoticed.len()) as u64);
+    }
+
+    fn notice_pending(&self) {
+        self.lost_pending.set(self.lost_pending.get() + self.unnoticed_pending.take());
     }
 
     /// Fails if `key` is that of a damaged record.
@@ -251,6 +261,10 @@ impl Store for MemStore {
         self.lost_hints.get()
     }
 
+    fn lost_pending_keys(&self) -> u64 {
+        self.lost_pending.get()
+    }
+
     fn discard(&mut self, id: RecordId) {
         if let Some(key) = self.view.index.get(&id).cloned() {
             self.write(Space::Data, key, None);
@@ -272,6 +286,9 @@ impl Store for MemStore {
         pairs.iter().try_for_each(|(key, _)| self.check(space, key))?;
         let is_passed = |key: &Bytes| pairs.len() < limit || pairs.last().is_some_and(|(last, _)| key < last);
         self.notice_hints(|hint| space == Space::Hints && is_inside(hint) && is_passed(hint));
+        if space == Space::Backlog {
+            self.notice_pending();
+        }
         Ok(pairs)
     }
 
@@ -305,11 +322,12 @@ impl Store for MemStore {
 
 impl Contents {
     fn pairs(&self, space: Space) -> &BTreeMap<Bytes, Bytes> {
-        let [meta, data, hints] = &self.pairs;
+        let [meta, data, hints, backlog] = &self.pairs;
         match space {
             Space::Meta => meta,
             Space::Data => data,
             Space::Hints => hints,
+            Space::Backlog => backlog,
         }
     }
 

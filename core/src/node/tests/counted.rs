@@ -113,6 +113,10 @@ impl Store for Counted<'_> {
         self.store.lost_hints()
     }
 
+    fn lost_pending_keys(&self) -> u64 {
+        self.store.lost_pending_keys()
+    }
+
     fn discard(&mut self, id: RecordId) {
         self.store.discard(id)
     }

@@ -230,10 +230,10 @@ fn a_lost_key_that_is_readable_after_all_is_no_longer_listed() {
     let mut net = three(Mode::Leaderless);
     (0..3).for_each(|node| net.damage(node, Flaw::Value));
     net.scrub(0);
-    assert_eq!(net.nodes[0].healing.count_lost(), 1);
+    assert_eq!(net.nodes[0].healing.lost().count(), 1);
     net.stores[0].recover(&key().storage_key());
     net.pass(100);
-    assert_eq!((net.damaged_keys(0), net.nodes[0].healing.count_lost()), (vec![], 0));
+    assert_eq!((net.damaged_keys(0), net.nodes[0].healing.lost().count()), (vec![], 0));
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn many_lost_keys_do_not_keep_others_from_healing() {
     }
     net.scrub(0);
     net.pass(6_000);
-    assert_eq!((net.counter(0, "records_healed"), net.nodes[0].healing.count_lost()), (100, 2_900));
+    assert_eq!((net.counter(0, "records_healed"), net.nodes[0].healing.lost().count()), (100, 2_900));
 }
 
 #[test]

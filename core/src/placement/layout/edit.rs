@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use super::{Duty, Joiner, Layout, LayoutError, MOVE_RATE_MIN, Member, Slot, check};
 use crate::base::config::Mode;
-use crate::base::id::Incarnation;
+use crate::base::id::{ClusterId, Incarnation};
 use crate::base::planted::{Bug, planted};
+use crate::base::regions::Declaration;
 
 /// Everything that an operator changes in one version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,6 +24,10 @@ pub struct Order {
     pub accepts_loss: bool,
     /// How many bytes a second each node may copy.
     pub move_rate: Option<u64>,
+    /// The clusters of other regions that are given up.
+    pub regions_gone: Vec<ClusterId>,
+    /// What the cluster declares about regions from now on.
+    pub regions: Option<Declaration>,
 }
 
 impl From<Edit> for Order {
@@ -77,6 +82,7 @@ impl Layout {
             }
         }
         order.edits.iter().try_for_each(|edit| next.edit(edit))?;
+        next.edit_regions(order).map_err(LayoutError::Regions)?;
         next.check_mode()?;
         next.members = check(self.partitions, self.replication_factor, next.members)?;
         next.check_ports(order)?;
@@ -93,8 +99,15 @@ impl Layout {
 
     /// Whether both layouts say the same, but for their versions and the steps that moves have taken.
     pub fn decides_like(&self, other: &Layout) -> bool {
-        (&self.members, &self.duties, self.leader, self.move_rate)
-            == (&other.members, &other.duties, other.leader, other.move_rate)
+        (&self.members, &self.duties, self.leader, self.move_rate, &self.regions)
+            == (&other.members, &other.duties, other.leader, other.move_rate, &other.regions)
+    }
+
+    fn edit_regions(&mut self, order: &Order) -> Result<(), String> {
+        order.regions_gone.iter().try_for_each(|cluster| self.regions.give_up(*cluster))?;
+        let Some(declared) = &order.regions else { return Ok(()) };
+        let id = self.new_region_id();
+        self.regions.declare(declared, id)
     }
 
     fn edit(&mut self, edit: &Edit) -> Result<(), LayoutError> {

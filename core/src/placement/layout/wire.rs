@@ -7,17 +7,19 @@
 //!   `incarnation | term | since | is unsafe (u8)`.
 //! - Once members or owners change, a layout has format 4: `4 (u8) | length (u32) | format 2 or 3`, and
 //!   then what `wire/moves.rs` describes.
+//! - A cluster that has declared regions wraps that in format 5 (`wire/regions.rs`).
 //!
 //! Invariant: `decode` accepts exactly what `encode` writes for a layout that keeps every rule of
 //! `layout`.
 
 mod moves;
+mod regions;
 
 use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{Layout, Leader, MOVE_RATE_DEFAULT, Member, check, held};
+use super::{Layout, Leader, MOVE_RATE_DEFAULT, Member, Regions, check, held};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::config::PARTITIONS_MAX;
 use crate::base::id::{ClusterId, Incarnation};
@@ -33,7 +35,8 @@ const MEMBER_BYTES_MIN: usize = 8 + 4 + 5 * 4;
 impl Layout {
     /// The canonical bytes.
     pub fn encode(&self) -> Bytes {
-        if self.is_plain() { self.encode_plain() } else { self.encode_with_moves() }
+        let inner = if self.is_plain() { self.encode_plain() } else { self.encode_with_moves() };
+        if self.regions.is_empty() { inner } else { regions::encode(&inner, &self.regions) }
     }
 
     /// The place of a member in `members`.
@@ -83,6 +86,14 @@ impl Layout {
 
     /// Reads a layout back. Checks every rule that a layout keeps, but not whether it is balanced.
     pub fn decode(bytes: Bytes) -> Result<Layout, Malformed> {
+        if bytes.first() == Some(&regions::FORMAT) {
+            regions::decode(bytes)
+        } else {
+            Layout::decode_without_regions(bytes)
+        }
+    }
+
+    fn decode_without_regions(bytes: Bytes) -> Result<Layout, Malformed> {
         let has_moves = bytes.first() == Some(&moves::FORMAT);
         let layout = if has_moves { Layout::decode_with_moves(bytes)? } else { Layout::decode_plain(bytes)? };
         layout.check_decoded()?;
@@ -136,6 +147,7 @@ impl Layout {
             decided: version,
             move_rate: MOVE_RATE_DEFAULT,
             former: Vec::new(),
+            regions: Regions::default(),
             duties: BTreeMap::new(),
             slots,
             goal: Vec::new(),

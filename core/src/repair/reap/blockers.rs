@@ -18,6 +18,11 @@ impl Reaping {
         self.blockers.is_empty() && !shared.is_stopping && admission.log.takes(0)
     }
 
+    /// Whether a member keeps this region from reaping.
+    pub(crate) fn is_blocked(&self) -> bool {
+        !self.blockers.is_empty()
+    }
+
     pub(super) fn look_for_blockers(&mut self, shared: &Shared) {
         let blocks = |member: Incarnation| {
             let since = self.blockers.get(&member).map_or(shared.now(), |(_, since)| *since);
@@ -43,7 +48,7 @@ impl Reaping {
         let blockers = self.blockers.iter().filter(|_| shared.not_ready().is_none());
         ReapStatus {
             keys_waiting: self.backlog.count() as u64,
-            has_more: self.backlog.has_missed(),
+            has_more: self.backlog.has_missed() || !self.deferred.is_empty(),
             blocked_by: blockers.map(|(member, (why, since))| (*member, *why, since.until(shared.now()))).collect(),
             keys_removed: self.keys_removed,
             writers_dropped: self.writers_dropped,

@@ -3,6 +3,9 @@
 //! All members pause the map. When its requests have drained, it gets a checkpoint. When all readers have that, it is
 //! offered like any other key. When all readers have reaped it, the requests go on.
 //! Invariant: the reports only decide when a round is tried. A late or wrong one lets it fail, and does no other harm.
+//! Not here: what a shared map needs besides (`compaction/regions`).
+
+mod regions;
 
 use std::collections::BTreeMap;
 
@@ -23,9 +26,10 @@ use crate::serve::admission::DiskAdmission;
 use crate::serve::replica::{Replica, load};
 use crate::shared::Shared;
 use crate::shared::effect::Event;
-use crate::shared::message::{Message, PauseReport, Purpose, Reap, Replicate};
+use crate::shared::message::{Message, NoteStep, PauseReport, Purpose, Reap, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
+use regions::Role;
 
 /// How often the members are asked for their reports.
 const POLL_MS: u64 = 10;
@@ -52,15 +56,24 @@ pub(super) struct MapCompaction {
     pub(super) poll_at: Time,
     offered_at: Option<Time>,
     until: Time,
+    role: Role,
+    /// Whether another region has given the attempt up.
+    is_cancelled: bool,
+    /// Whether this node has reaped the map. The grants of other regions can bring that about without an offer.
+    pub(super) is_dropped: bool,
 }
 
 /// What the node has to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Wait,
+    /// Send the state to the region that leads.
+    ReportDrained,
     WriteCheckpoint,
     Offer,
-    End { is_reaped: bool },
+    End {
+        is_reaped: bool,
+    },
 }
 
 impl MapCompaction {
@@ -69,6 +82,9 @@ impl MapCompaction {
         let reports = shared.other_members().into_iter().map(|member| (member, PauseReport::Draining)).collect();
         MapCompaction {
             op,
+            role: Role::Leads(shared.partners_of(&key).collect()),
+            is_cancelled: false,
+            is_dropped: false,
             key,
             old,
             checkpoint: None,
@@ -103,7 +119,8 @@ impl MapCompaction {
     }
 
     fn next_step(&self, shared: &Shared, own: PauseReport) -> Step {
-        if shared.now() >= self.until || self.reports.values().any(|report| *report == PauseReport::Refused) {
+        let is_refused = self.is_cancelled || self.reports.values().any(|report| *report == PauseReport::Refused);
+        if shared.now() >= self.until || is_refused {
             return Step::End { is_reaped: false };
         }
         if self.reports.values().any(|report| *report == PauseReport::Draining) {
@@ -113,8 +130,12 @@ impl MapCompaction {
         let is_agreed = readers.iter().all(|reader| self.reports.get(reader) == Some(&own));
         let has_checkpoint = self.checkpoint.map(PauseReport::Idle) == Some(own);
         let is_late = shared.now().plus(ROUND_MS) > self.until && !planted(Bug::LateOfferSent);
-        match (has_checkpoint, self.offered_at) {
-            (false, None) => Step::WriteCheckpoint,
+        match (has_checkpoint, self.offered_at.or(self.is_dropped.then_some(Time(0)))) {
+            (false, None) => match &self.role {
+                Role::Leads(awaited) if awaited.is_empty() => Step::WriteCheckpoint,
+                Role::Follows { has_drained: false, .. } => Step::ReportDrained,
+                Role::Leads(_) | Role::Follows { .. } => Step::Wait,
+            },
             // A request that met one reader before its drop would give the forgotten writers back to the others.
             _ if !is_agreed => Step::Wait,
             (false, Some(_)) => Step::End { is_reaped: true },
@@ -149,13 +170,16 @@ impl Reaping {
             if let Some(Due { old, writes }) = self.busy.take_due(age, settings.reap_after_ms)
                 && (writes == Writes::Recent || !planted(Bug::ReadMapNeverPaused))
                 && is_partition_stable(shared, &key)
-                && load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least(writes)))
+                && regions::leads(shared, &key)
+                && load(store, &key)?.is_ok_and(|local| {
+                    map::is_worth_a_pause(&local.record.state, &old, least(writes), shared.is_shared(&key))
+                })
             {
-                if writes == Writes::JustEnded {
+                if writes == Writes::JustEnded || !regions::are_all_ready(shared, &key) {
                     self.busy.put_back(key, age, self.backlog.again_ms(), Attempt::Postponed);
                     continue;
                 }
-                self.compaction = Some(MapCompaction::new(shared, key, old));
+                self.compaction.insert(MapCompaction::new(shared, key, old)).tell(shared, NoteStep::Pause, None);
                 break;
             }
             self.busy.forget(&key);
@@ -176,6 +200,13 @@ impl Reaping {
         };
         match compaction.poll(replica.shared, own) {
             Step::Wait => {}
+            Step::ReportDrained => {
+                let state = load(replica.store, &key)?.map(|local| local.record.state.encode()).unwrap_or_default();
+                compaction.tell(replica.shared, NoteStep::Drained, Some(&state));
+                if let Role::Follows { has_drained, .. } = &mut compaction.role {
+                    *has_drained = true;
+                }
+            }
             Step::WriteCheckpoint => compaction.checkpoint = self.write_checkpoint(replica, &compaction)?,
             Step::Offer => {
                 let local = load(replica.store, &key)?.ok();
@@ -186,6 +217,12 @@ impl Reaping {
             }
             Step::End { is_reaped } => {
                 self.pauses.end(me, compaction.op);
+                if !is_reaped && !compaction.is_dropped {
+                    compaction.tell(replica.shared, NoteStep::Cancel, None);
+                }
+                if matches!(compaction.role, Role::Follows { .. }) {
+                    return Ok(());
+                }
                 if !is_reaped {
                     replica.shared.outbox.observe(Event::MapCompactionFailed);
                 }
@@ -219,6 +256,8 @@ impl Reaping {
         replica.settle(key, &mut local.record.state)?;
         checkpoint::write(&mut local.record.state, old);
         let encoded = self.save(replica, key, local.hash, &local.record);
+        let item_hash = item_hash(&key.storage_key(), encoded.hash);
+        compaction.tell(replica.shared, NoteStep::Checkpoint(item_hash), Some(&encoded.state));
         let (me, state, purpose, applied) = (replica.shared.me(), encoded.state, Purpose::Repair, Bytes::new());
         let copy = Replicate { op: 0, key: key.clone(), state, hint_for: None, remaining_ms: 0, purpose, applied };
         for reader in
@@ -226,6 +265,6 @@ impl Reaping {
         {
             replica.shared.outbox.send(Release::AfterSync, reader, Message::Replicate(copy.clone()));
         }
-        Ok(Some(item_hash(&key.storage_key(), encoded.hash)))
+        Ok(Some(item_hash))
     }
 }

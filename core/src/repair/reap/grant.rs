@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::pause::PAUSE_MS;
 use super::stamps::may_take;
 use super::{Reaping, is_leaderless_map};
 use crate::base::id::{Incarnation, Key, PartitionId};
@@ -126,7 +127,7 @@ impl Reaping {
     /// Pauses a busy map for `from`, unless this node would not grant it.
     pub(super) fn pause(
         &mut self,
-        replica: &Replica,
+        replica: &mut Replica,
         in_use: &InUse,
         from: Incarnation,
         op: u64,
@@ -139,6 +140,12 @@ impl Reaping {
         if !may_grant || !self.pauses.begin(replica.shared, from, op, key) {
             self.pauses.end(from, op);
             return Ok(PauseReport::Refused);
+        }
+        if replica.shared.is_shared(key) {
+            // A state that crossed meanwhile would defeat the round there, or give the forgotten writers back.
+            let (now, position) = (replica.shared.now(), (key.position() >> 64) as u64);
+            let until = replica.shared.links.paused.entry(position).or_default();
+            *until = if *until > now { *until } else { now.plus(PAUSE_MS) };
         }
         if (in_use.busy)().has(key, replica.shared.partition_of(key)) {
             return Ok(PauseReport::Draining);

@@ -52,6 +52,9 @@ impl Reaping {
         {
             left -= 1;
             for entry in walk(replica.store, position..=position).collect::<Vec<_>>() {
+                if self.deferred.defer(replica.shared, entry.id) {
+                    continue;
+                }
                 // A damaged record comes back into the backlog when it is healed.
                 let Found::Whole((place, record)) = replica.store.read(entry.id)? else { continue };
                 // A key counts more than a value, because it travels in all messages of the round.

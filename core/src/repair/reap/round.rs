@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::regions::Plan;
 use super::{InUse, Reaping, reap_coordinator};
 use crate::base::flow::transit_ms;
 use crate::base::id::{Incarnation, Key};
@@ -37,6 +38,8 @@ struct Round {
     keys: Vec<Candidate>,
     /// For each key, whether all who have answered have granted it.
     granted: Vec<bool>,
+    /// What the other regions had granted of the shared keys when it began.
+    plans: BTreeMap<Key, Plan>,
     awaited: BTreeSet<Incarnation>,
     /// Whether all members had this release when it began. Only then can a map with a checkpoint be granted.
     was_upgraded: bool,
@@ -102,6 +105,7 @@ impl Reaping {
         // The round goes on even without keys, because the others must learn the mark that this node has now.
         let mark = Mark { version, op: replica.shared.outbox.new_op(Owner::Round).number };
         let granted = self.grant(replica, in_use, mark, &offered)?;
+        let plans = self.agreements.plan(replica.shared, &offered);
         let keys = only(offered, granted);
         let is_asked = |member: &Incarnation| {
             !planted(Bug::OnlyReadersAsked) || !read_by(replica.shared, *member, &keys).is_empty()
@@ -112,6 +116,7 @@ impl Reaping {
             mark,
             granted: vec![true; keys.len()],
             keys,
+            plans,
             awaited,
             was_upgraded: replica.shared.is_upgraded(),
             questions: 0,
@@ -144,7 +149,7 @@ impl Reaping {
         if round.was_upgraded && !replica.shared.is_upgraded() && !planted(Bug::DropReachesOldRelease) {
             return Ok(());
         }
-        let keys = only(round.keys, round.granted);
+        let keys = self.agreements.conclude(replica.shared, round.plans, only(round.keys, round.granted));
         for member in replica.shared.other_members() {
             let theirs = read_by(replica.shared, member, &keys);
             if !theirs.is_empty() {

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::backlog::Backlog;
+use super::deferred::Deferred;
 use crate::base::id::PartitionId;
 use crate::base::settings::Settings;
 use crate::base::store::{Found, RecordId, Store, StoreError};
@@ -55,15 +56,26 @@ impl Scan {
         (self.unread.is_empty() && (self.cursor.is_some() || !self.pending.is_empty())).then_some(self.step_at)
     }
 
+    /// Has these partitions looked through again.
+    pub(super) fn add(&mut self, partitions: BTreeSet<PartitionId>) {
+        self.pending.extend(partitions);
+    }
+
     /// Takes a step if it is time, and tells the backlog what it finds.
-    pub(super) fn tick(&mut self, store: &dyn Store, shared: &Shared, backlog: &mut Backlog) -> Result<(), StoreError> {
+    pub(super) fn tick(
+        &mut self,
+        store: &dyn Store,
+        shared: &Shared,
+        backlog: &mut Backlog,
+        deferred: &mut Deferred,
+    ) -> Result<(), StoreError> {
         if self.unread.is_empty() && shared.now() >= self.step_at {
             self.step_at = shared.now().plus(STEP_MS);
             if self.wake().is_none() {
                 let next = backlog.take_missed().or_else(|| self.next_to_check(shared));
                 self.pending.extend(next);
             }
-            self.unread = self.next_records(store, shared, backlog);
+            self.unread = self.next_records(store, shared, backlog, deferred);
         }
         if !store.prefetch(&self.unread) {
             return Ok(());
@@ -89,7 +101,13 @@ impl Scan {
     }
 
     /// Moves the cursor by one step, and returns the records that are worth a read.
-    fn next_records(&mut self, store: &dyn Store, shared: &Shared, backlog: &Backlog) -> Vec<RecordId> {
+    fn next_records(
+        &mut self,
+        store: &dyn Store,
+        shared: &Shared,
+        backlog: &Backlog,
+        deferred: &mut Deferred,
+    ) -> Vec<RecordId> {
         // The marks of the index say nothing about so few dead writers.
         let reads_all = shared.settings.dead_writers_max < GARBAGE_MARKED;
         let (mut ids, mut cost) = (Vec::new(), 0);
@@ -103,7 +121,11 @@ impl Scan {
             let (first, last) = positions(partition_range(partition, shared.settings.cluster.partitions)).into_inner();
             let next = visit(store, from.max(first)..=last, |entry| {
                 let is_marked = entry.description.may_need_reaping || reads_all;
-                if is_marked && !entry.is_damaged && !backlog.has(entry.id.position) {
+                if is_marked
+                    && !entry.is_damaged
+                    && !backlog.has(entry.id.position)
+                    && !deferred.defer(shared, entry.id)
+                {
                     ids.push(entry.id);
                     cost += READ_COST.max(entry.bytes as usize / BYTES_PER_COST);
                 }

@@ -76,7 +76,7 @@ impl Grants {
 
     /// A hint or repair of `key` was refused. While refusals go on, each pause is twice as long as the last. One
     /// that gets through ends no pause, because a hint may need several nodes to take the same attempt.
-    fn pause(&mut self, key: &Key, now: Time, least_ms: u64) {
+    pub(super) fn pause(&mut self, key: &Key, now: Time, least_ms: u64) {
         if self.is_paused(key, now) {
             return;
         }
@@ -96,7 +96,7 @@ impl Grants {
     }
 
     /// The oldest stamp that is safe for `key`.
-    fn oldest_stamp(&self, key: &Key) -> Mark {
+    pub(super) fn oldest_stamp(&self, key: &Key) -> Mark {
         self.oldest_stamp_at(entry_of(key))
     }
 

@@ -27,6 +27,10 @@ pub fn check_key(limits: Limits, key: &Key) -> Result<(), Failure> {
 pub(super) fn check_put(shared: &Shared, minting: &Minting, put: &mut Put) -> Result<Context, Failure> {
     let limits = shared.settings.cluster.limits;
     check_key(limits, &put.key)?;
+    if put.intent == Intent::Merge {
+        put.w = shared.quorum_of("w", put.w, shared.settings.cluster.write_quorum)?;
+        return Ok(Context::default());
+    }
     let bytes = put.value.as_ref().map_or(0, |v| v.len() as u64);
     let bytes_max = u64::from(limits.value_bytes_max);
     if bytes > bytes_max && !put.key.has_items() {
@@ -55,7 +59,7 @@ pub(super) fn check_put(shared: &Shared, minting: &Minting, put: &mut Put) -> Re
         // The tokens of leaders are of another kind (`lead`).
         return Ok(Context::default());
     }
-    let context = Context::from_token(&put.context, shared.cluster_id(), &put.key);
+    let context = shared.read_token(&put.key, |cluster| Context::from_token(&put.context, cluster, &put.key));
     let context = context.map_err(|e| Failure::BadContext(e.0.to_owned()))?;
     check_context(shared, minting, &context).map_err(|why| Failure::BadContext(why.to_owned()))?;
     Ok(context)
@@ -90,7 +94,7 @@ fn ttl_of(shared: &Shared, put: &Put) -> Result<u64, Failure> {
 /// of a token, and such a context would hide the writes that are made next. How many writers it
 /// may name depends on what replicas know, so the coordinator checks that later. A writer need not be a
 /// member: it may have left, or have joined in a version that this node has not heard of.
-fn check_context(shared: &Shared, minting: &Minting, context: &Context) -> Result<(), &'static str> {
+pub(super) fn check_context(shared: &Shared, minting: &Minting, context: &Context) -> Result<(), &'static str> {
     for (actor, top) in &context.0 {
         if actor.incarnation == shared.me() && minting.is_coming(actor.epoch) {
             return Err("it covers writes of this node that were never made");

@@ -17,10 +17,12 @@
 //!   hint, which never counts. In strict mode no hint counts.
 //! - A put goes on after its reply until every replica has acknowledged it or was replaced. After
 //!   the deadline only a surplus hint can replace one.
+//! - The state of another region is merged, and the result is replicated like any other (`merge`).
 //! - The sibling cap counts all write events of the key, tombstones too. It refuses only puts that
 //!   cover none of them, and never an overwrite.
 
 mod copies;
+mod merge;
 mod reads;
 
 use super::checks::check_put;
@@ -38,7 +40,7 @@ use crate::serve::maps;
 use crate::serve::maps::Written;
 use crate::serve::quorum::Quorum;
 use crate::serve::redis;
-use crate::serve::replica::{Local, applied_here, replica};
+use crate::serve::replica::{Cause, Local, applied_here, replica};
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::outbox::Release;
@@ -93,11 +95,10 @@ impl Node {
     pub(crate) fn start_put(
         &mut self,
         store: &mut dyn Store,
-        token: u64,
+        origin: Origin,
         at: Time,
         mut put: Put,
     ) -> Result<(), StoreError> {
-        let origin = Origin::Client(token);
         let checked = check_put(&self.shared, &self.minting, &mut put);
         let context = match checked.and_then(|context| self.admission.check_put(&self.shared, &put).map(|()| context)) {
             Ok(context) => context,
@@ -122,7 +123,7 @@ impl Node {
         context: Context,
         deadline: Time,
     ) -> Result<(), StoreError> {
-        let route = match put.key.is_redis() {
+        let route = match put.intent == Intent::Transaction {
             true => self.handover.route(&mut self.shared, &self.admission, origin, &put),
             false => self.route(self.shared.partition_of(&put.key)),
         };
@@ -142,6 +143,13 @@ impl Node {
 
     /// Reads R replicas first if the put needs to know what they hold. Otherwise mints at once.
     pub(crate) fn coordinate(&mut self, store: &mut dyn Store, mut start: PutStart) -> Result<(), StoreError> {
+        if start.put.intent == Intent::Merge {
+            match merge::merge(&mut replica!(self, store), &start)? {
+                Ok(state) => self.replicate(store, start, &state, state.encode(), Some(Default::default()))?,
+                Err(failure) => self.shared.respond(start.origin, Release::Now, Err(failure)),
+            }
+            return Ok(());
+        }
         // A request that is known here is a retry, whatever it says. If it were minted twice, its
         // value could come back after it was covered.
         let is_known = self.minting.recent.contains(start.put.request);
@@ -157,7 +165,8 @@ impl Node {
         if is_applied && start.role == Role::Primary {
             return self.put_read(store, start, &State::default(), Evidence { was_applied: true, puts: Vec::new() });
         }
-        if reads || is_applied || self.names_unknown_writers(&start.context, &[&local.record.state]).is_some() {
+        if reads || is_applied || names_unknown_writers(&self.shared, &start.context, &[&local.record.state]).is_some()
+        {
             return self.fetch_for_put(store, start);
         }
         self.put_minted(store, start, &State::default(), local)
@@ -200,7 +209,8 @@ impl Node {
             Earlier::Nothing if start.is_blind_delete() && seen.live_count(self.shared.wall_ms()) > 0 => {
                 Failure::InvalidArgument(BLIND_DELETE.to_owned())
             }
-            Earlier::Nothing => match self.names_unknown_writers(&start.context, &[&local.record.state, seen]) {
+            Earlier::Nothing => match names_unknown_writers(&self.shared, &start.context, &[&local.record.state, seen])
+            {
                 Some(why) => Failure::BadContext(why.to_owned()),
                 None => return self.put_minted(store, start, seen, local),
             },
@@ -216,21 +226,6 @@ impl Node {
             return applied_here(store, &self.shared, &self.covered, &put.key, state, put.request);
         }
         Ok(applied::shown_in(state, put.request).collect())
-    }
-
-    /// Why `context` names too much of which no state in `known` shows anything, if so. Anybody can invent
-    /// writers, and they would stay in the record. Those that are known never count.
-    fn names_unknown_writers(&self, context: &Context, known: &[&State]) -> Option<&'static str> {
-        let top = |writer: Actor| known.iter().map(|state| state.top(writer)).max().unwrap_or(0);
-        let unknown = context.0.keys().filter(|writer| top(**writer) == 0 || planted(Bug::KnownWritersCounted));
-        if unknown.count() > self.shared.settings.unknown_writers_max {
-            return Some("it names many writers that no replica knows");
-        }
-        // A counter that is ahead adds a writer too, because it ends the epoch that it names.
-        let more = context.0.iter().filter(|(writer, counter)| top(**writer) < (**counter).max(1)).count();
-        let writers = known.iter().map(|state| state.writer_count()).max().unwrap_or(0);
-        (more > 0 && writers + more > self.shared.settings.writers_max && !planted(Bug::UnknownWritersPileUp))
-            .then_some("it names writes that no replica knows, and the key has too many past writers already")
     }
 
     /// Completes a put that an earlier attempt has applied. Its value may be covered by now, so the
@@ -295,7 +290,7 @@ impl Node {
         let (live, live_seen) = (local.record.state.live_count(wall_ms) as u32, seen.live_count(wall_ms) as u32);
         match start.put.intent {
             Intent::Update | Intent::Transaction => return self.put_items(store, start, seen, local),
-            Intent::WithContext => {}
+            Intent::WithContext | Intent::Merge => {}
             Intent::AddSibling | Intent::Import => start.context = Context::default(),
             Intent::CreateOnly if live.max(live_seen) > 0 => {
                 let failure = Failure::AlreadyExists { siblings: live.max(live_seen) };
@@ -327,7 +322,8 @@ impl Node {
         }
         if start.role == Role::Primary {
             let local = replica!(self, store).merge_data(&key, local, seen)?;
-            let (state, encoded) = replica!(self, store).mint_data(&key, local, &start.context, payload);
+            let (state, encoded) =
+                replica!(self, store).because(Cause::Client).mint_data(&key, local, &start.context, payload);
             return self.replicate(store, start, &state, encoded.state, None);
         }
         let mut record = local.record;
@@ -353,8 +349,8 @@ impl Node {
         let clocks = (self.reaping.provisional_clock(&self.shared, &put.key), start.began_ms);
         let local = maps::merge_read(&mut replica!(self, store), &put.key, role, local, seen)?;
         let written = match put.intent {
-            Intent::Transaction => redis::write(&mut replica!(self, store), put, local),
-            _ => maps::write(&mut replica!(self, store), put, role, local, clocks),
+            Intent::Transaction => redis::write(replica!(self, store).because(Cause::Client), put, local),
+            _ => maps::write(replica!(self, store).because(Cause::Client), put, role, local, clocks),
         };
         let answer = match written {
             Ok(Written { copy: Some((state, encoded)), outcome }) => {
@@ -368,6 +364,21 @@ impl Node {
         self.shared.respond(start.origin, Release::AfterSync, answer);
         Ok(())
     }
+}
+
+/// Why `context` names too much of which no state in `known` shows anything, if so. Anybody can invent
+/// writers, and they would stay in the record. Those that are known never count.
+fn names_unknown_writers(shared: &Shared, context: &Context, known: &[&State]) -> Option<&'static str> {
+    let top = |writer: Actor| known.iter().map(|state| state.top(writer)).max().unwrap_or(0);
+    let unknown = context.0.keys().filter(|writer| top(**writer) == 0 || planted(Bug::KnownWritersCounted));
+    if unknown.count() > shared.settings.unknown_writers_max {
+        return Some("it names many writers that no replica knows");
+    }
+    // A counter that is ahead adds a writer too, because it ends the epoch that it names.
+    let more = context.0.iter().filter(|(writer, counter)| top(**writer) < (**counter).max(1)).count();
+    let writers = known.iter().map(|state| state.writer_count()).max().unwrap_or(0);
+    (more > 0 && writers + more > shared.settings.writers_max && !planted(Bug::UnknownWritersPileUp))
+        .then_some("it names writes that no replica knows, and the key has too many past writers already")
 }
 
 /// The cap counts tombstones and repeated writes too, because they are stored and sent as well. A put that covers

@@ -3,7 +3,7 @@
 //! Invariant: the quotas, the disk's admission and each [`Observer`] hear of a write in the step that makes it.
 //! Not here: hints, which are no records (`repair/hints`).
 
-use super::{Observer, Written};
+use super::{Cause, Observer, Written};
 use crate::base::id::{Key, PartitionId, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Entry, Found, RecordId, Space, Store, StoreError};
@@ -39,6 +39,8 @@ pub(crate) struct Replica<'a> {
     pub(crate) covered: &'a mut Covered,
     pub(crate) admission: &'a mut DiskAdmission,
     pub(crate) quotas: &'a mut Quotas,
+    /// Why it writes.
+    pub(crate) cause: Cause,
     observers: &'a mut [&'a mut dyn Observer],
 }
 
@@ -53,7 +55,13 @@ macro_rules! replica {
             &mut $node.covered,
             &mut $node.admission,
             &mut $node.quotas,
-            &mut [&mut $node.antientropy, &mut $node.healing, &mut $node.reaping, &mut $node.watches],
+            &mut [
+                &mut $node.antientropy,
+                &mut $node.healing,
+                &mut $node.reaping,
+                &mut $node.watches,
+                &mut $node.regions,
+            ],
         )
     };
 }
@@ -69,7 +77,13 @@ impl<'a> Replica<'a> {
         quotas: &'a mut Quotas,
         observers: &'a mut [&'a mut dyn Observer],
     ) -> Replica<'a> {
-        Replica { store, shared, minting, covered, admission, quotas, observers }
+        Replica { store, shared, minting, covered, admission, quotas, cause: Cause::Repair, observers }
+    }
+
+    /// The same replica, for writes with this cause.
+    pub(crate) fn because(&mut self, cause: Cause) -> &mut Self {
+        self.cause = cause;
+        self
     }
 
     /// The record of `key` into which `incoming` is to be merged. A damaged one is healed if it was that very state.
@@ -104,8 +118,8 @@ impl<'a> Replica<'a> {
         if let Some(partition) = partition.filter(|_| record.state.corrupt_dots() > 0) {
             self.shared.outbox.observe(Event::DotCorrupt(partition));
         }
-        let written =
-            Written { key, place: &storage_key, partition, state: &record.state, old_hash, hash: encoded.hash };
+        let (place, state, hash, cause, store) = (&storage_key, &record.state, encoded.hash, self.cause, &*self.store);
+        let written = Written { key, place, partition, state, old_hash, hash, cause, store };
         self.observers.iter_mut().for_each(|observer| observer.on_write(self.shared, &written));
         self.admission.wrote(key, encoded.record.len());
         self.quotas.count(self.store, self.shared, key, -1);
@@ -143,11 +157,15 @@ impl<'a> Replica<'a> {
             self.covered.remember(self.store, key, before, &record.state);
         }
         let is_settled = self.settle(key, &mut record.state)?;
-        if !is_changed && !is_settled && is_same_epoch {
-            return Ok(Local { record, hash, is_present });
+        let is_saved = is_changed || is_settled || !is_same_epoch;
+        let hash = if is_saved { self.save(key, hash, &record).hash } else { hash };
+        if let Cause::Region { from, hash: sent } = self.cause
+            && sent != hash
+        {
+            let id = self.store.id_of(&key.storage_key());
+            self.observers.iter_mut().for_each(|observer| observer.on_region_behind(self.shared, key, id, from));
         }
-        let hash = self.save(key, hash, &record).hash;
-        Ok(Local { record, hash, is_present: true })
+        Ok(Local { record, hash, is_present: is_present || is_saved })
     }
 
     /// Cancels the provisional increments of a map that are resolved, and returns whether there were

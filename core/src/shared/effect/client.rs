@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::base::buckets::{Buckets, Conflicts};
-use crate::base::id::{Incarnation, Key, RequestId};
+use crate::base::id::{Incarnation, Key, RegionId, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Kind, Payload};
 use crate::data::map::{Entry, Update};
@@ -108,6 +108,9 @@ pub enum Intent {
     Import,
     /// Runs commands on a Redis key, after it has read R replicas. The value of the put is an encoded [`Transaction`].
     Transaction,
+    /// Merges a state of another region, and writes nothing new. The value of the put is that state, and its context
+    /// names the region. No client can ask for this.
+    Merge,
 }
 
 /// A write.
@@ -159,6 +162,30 @@ impl Put {
         }
     }
 
+    /// The put that merges the encoded `state` which the region `from` has sent.
+    pub(crate) fn of_merge(key: Key, state: Bytes, from: RegionId, w: u32) -> Put {
+        Put {
+            key,
+            value: Some(state),
+            ttl_ms: Some(0),
+            context: Bytes::copy_from_slice(&from.0.to_be_bytes()),
+            intent: Intent::Merge,
+            request: RequestId::default(),
+            is_retry: false,
+            is_timed: false,
+            user: Bytes::new(),
+            r: 0,
+            w,
+            timeout_ms: 0,
+        }
+    }
+
+    /// The region whose state it merges, if it does.
+    pub(crate) fn merged_from(&self) -> Option<RegionId> {
+        let id = self.context.first_chunk().filter(|_| self.intent == Intent::Merge)?;
+        Some(RegionId(u64::from_be_bytes(*id)))
+    }
+
     /// The same transaction at the first owner, where no increment or condition can miss it.
     pub fn at_first_owner(self) -> Put {
         Put { value: self.value.map(Transaction::order), ..self }
@@ -170,9 +197,9 @@ impl Put {
             || (self.is_timed && !planted(Bug::PutDoesNotRead))
     }
 
-    /// How many bytes it adds; `None` if it only deletes or removes.
+    /// How many bytes it adds; `None` if it only deletes or removes, or if only its merge can tell.
     pub(crate) fn bytes_added(&self) -> Option<usize> {
-        let value = self.value.as_ref()?;
+        let value = self.value.as_ref().filter(|_| self.intent != Intent::Merge)?;
         let only_removes = match self.intent {
             Intent::Update => Update::only_removes(value),
             Intent::Transaction => Transaction::only_removes(value),

@@ -65,6 +65,9 @@ pub enum Failure {
     Conflict,
     #[error("{}", too_old(*age_ms, *max_age_ms))]
     TooOld { age_ms: Option<u64>, max_age_ms: u32 },
+    /// The text names the regions for which the write has waited.
+    #[error("deadline exceeded: this region has the write, but {0} did not confirm it in time; it is still on its way")]
+    RegionSilent(String),
     /// This attempt was refused, but another attempt of the same put may be applied.
     #[error("{0}")]
     InDoubt(Box<Failure>),
@@ -78,7 +81,7 @@ impl Failure {
             | Failure::DeadlineExceeded { maybe_applied, .. }
             | Failure::Damaged { maybe_applied, .. }
             | Failure::ShuttingDown { maybe_applied } => *maybe_applied,
-            other => matches!(other, Failure::InDoubt(_)),
+            other => matches!(other, Failure::InDoubt(_) | Failure::RegionSilent(_)),
         }
     }
 
@@ -116,7 +119,7 @@ impl Failure {
             | Failure::DeadlineExceeded { maybe_applied, .. }
             | Failure::Damaged { maybe_applied, .. }
             | Failure::ShuttingDown { maybe_applied } => *maybe_applied = true,
-            Failure::InDoubt(_) => {}
+            Failure::InDoubt(_) | Failure::RegionSilent(_) => {}
             _ => return Failure::InDoubt(Box::new(self)),
         }
         self

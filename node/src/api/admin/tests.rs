@@ -161,6 +161,8 @@ async fn status_layout_and_digest_come_from_the_engine() {
         let (request, to) = asked(&mut inbox).await;
         assert!(matches!(request, AdminRequest::Status));
         let status = CoreStatus {
+            region: String::new(),
+            regions: Vec::new(),
             keys_damaged: 0,
             keys_lost: 0,
             index: Default::default(),

@@ -1,5 +1,5 @@
 //! Gives each call of `Kv` to what serves it. The generated server takes the unary calls, and a
-//! session reads and writes its own frames (`session/frames` says why).
+//! session reads and writes its own frames (`session/frames` says why). The calls of other regions come to the same port.
 //! Not here: what the calls do.
 
 use std::convert::Infallible;
@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 
 use driftkv_proto::REPLY_BYTES_MAX;
 use driftkv_proto::v1::kv_server::{KvServer, SERVICE_NAME};
+use driftkv_proto::v1::regions_server::RegionsServer;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::metadata::GRPC_CONTENT_TYPE;
@@ -18,16 +19,19 @@ use super::oversize::Explained;
 use super::session::{Replies, Requests, Session};
 use crate::api::entry::KvApi;
 use crate::api::metadata::take_pass;
+use crate::api::regions::RegionApi;
 use crate::connections::ConnectInfo;
 
 const SESSION_PATH: &str = "/driftkv.v1.Kv/Session";
 const UPDATE_PATH: &str = "/driftkv.v1.Kv/Update";
+const EXCHANGE_PATH: &str = "/driftkv.v1.Regions/Exchange";
 
 /// The service with its limits for messages.
 #[derive(Clone, Debug)]
 pub struct KvService {
     api: KvApi,
     generated: Explained<KvServer<Unary>>,
+    regions: Option<RegionsServer<RegionApi>>,
 }
 
 impl KvService {
@@ -35,7 +39,12 @@ impl KvService {
         let generated = KvServer::new(Unary(api.clone()))
             .max_decoding_message_size(api.request_bytes_max())
             .max_encoding_message_size(REPLY_BYTES_MAX);
-        KvService { generated: Explained::new(generated, api.cluster.limits), api }
+        KvService { generated: Explained::new(generated, api.cluster.limits), api, regions: None }
+    }
+
+    /// The same service on a node that other regions can call.
+    pub fn with_regions(self, regions: RegionsServer<RegionApi>) -> KvService {
+        KvService { regions: Some(regions), ..self }
     }
 
     /// What serves the calls.
@@ -72,6 +81,9 @@ impl Service<http::Request<Body>> for KvService {
         let is_plain = request.headers().get("grpc-encoding").is_none_or(|encoding| encoding == "identity");
         if is_plain && request.uri().path() == SESSION_PATH {
             return Box::pin(std::future::ready(Ok(self.session(request))));
+        }
+        if let Some(regions) = self.regions.as_mut().filter(|_| request.uri().path() == EXCHANGE_PATH) {
+            return regions.call(request);
         }
         if request.uri().path() == UPDATE_PATH {
             return self.generated.call(request.map(|body| Body::new(Counted(body))));

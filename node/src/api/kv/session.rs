@@ -146,7 +146,7 @@ impl Session {
     }
 
     /// Hands one request to the engine. Returns the reply if the request is refused here.
-    fn ask(&mut self, SessionRequest { id, request, traceparent, token }: SessionRequest) -> Option<SessionReply> {
+    fn ask(&mut self, SessionRequest { id, mut request, traceparent, token }: SessionRequest) -> Option<SessionReply> {
         if !token.is_empty() {
             self.pass.show(CALL, token.as_bytes()).map_err(|error| self.shut_out(error)).ok()?;
             request.as_ref()?;
@@ -154,6 +154,12 @@ impl Session {
         let reply_bytes_max = match &request {
             Some(Asked::Get(get) | Asked::GetMap(get)) => get.reply_bytes_max,
             _ => 0,
+        };
+        let regions = match &mut request {
+            Some(Asked::Put(put)) => std::mem::take(&mut put.wait_for),
+            Some(Asked::Delete(delete)) => std::mem::take(&mut delete.wait_for),
+            Some(Asked::Update(update)) => std::mem::take(&mut update.wait_for),
+            _ => Vec::new(),
         };
         let request = match client::session(request) {
             Ok(request) => request,
@@ -176,7 +182,13 @@ impl Session {
         let slot = self.waiting.enter(Caller { id, put, quorum, reply_bytes_max });
         let to =
             ReplyTo::Session { id: slot, to: self.to.clone(), client: self.client.clone(), is_read: put.is_none() };
-        let refused = self.handle.ask(request, traceparent::parse(&traceparent), to).err()?;
+        let caller = traceparent::parse(&traceparent);
+        if !regions.is_empty() {
+            let handle = self.handle.clone();
+            tokio::spawn(async move { to.send(handle.client_waiting_for(request, caller, regions).await) });
+            return None;
+        }
+        let refused = self.handle.ask(request, caller, to).err()?;
         self.waiting.leave(slot);
         Some(failed(id, &refused))
     }

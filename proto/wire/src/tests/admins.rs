@@ -86,6 +86,8 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
             moves: Default::default(),
             hold: None,
             quotas: Vec::new(),
+            region: String::new(),
+            regions: Vec::new(),
             mark: Default::default(),
             restore_floor: Default::default(),
             restoring: None,

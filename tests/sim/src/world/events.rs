@@ -159,7 +159,7 @@ impl World {
                     self.judge.observes(node, event);
                     self.machines[node].is_spent |= event == Event::Retired;
                 }
-                Effect::Connect(_) | Effect::Runs { .. } => {}
+                Effect::Connect(_) | Effect::Runs { .. } | Effect::Region(_) => {}
             }
         }
     }

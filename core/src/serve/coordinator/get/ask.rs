@@ -15,6 +15,7 @@ use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::node::Node;
+use crate::serve::coordinator::last_hopes;
 use crate::serve::replica::applied_here;
 use crate::shared::message::{Fetch, Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
@@ -108,7 +109,7 @@ impl Node {
             return;
         }
         let idle = op.idle.iter().map(|(node, owner)| (*node, Some(*owner)));
-        for owner in self.last_hopes(self.shared.primaries(op.partition), &op.quorum, &op.waiting, idle) {
+        for owner in last_hopes(&self.shared, self.shared.primaries(op.partition), &op.quorum, &op.waiting, idle) {
             self.ask(op, id, owner, None);
             op.waiting.replace(owner, false);
         }

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use super::PutStart;
+use super::{PutStart, merge};
 use crate::base::id::{CommitNo, Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -16,7 +16,7 @@ use crate::data::map;
 use crate::data::record::state_hash;
 use crate::data::redis::Outcome;
 use crate::node::Node;
-use crate::serve::coordinator::{Role, Waiting};
+use crate::serve::coordinator::{Role, Waiting, last_hopes};
 use crate::serve::maps;
 use crate::serve::quorum::Quorum;
 use crate::serve::redis;
@@ -35,6 +35,7 @@ pub(crate) struct PutOp {
     partition: PartitionId,
     state: Bytes,
     hash: u64,
+    purpose: Purpose,
     quorum: Quorum,
     pub(crate) waiting: Waiting,
     fallbacks: VecDeque<Incarnation>,
@@ -93,6 +94,7 @@ impl Node {
             origin,
             partition,
             hash: state_hash(&encoded),
+            purpose: merge::purpose(&put, &encoded),
             quorum: Quorum::new(put.w, self.shared.is_sloppy()).anew(self.shared.moving(partition)),
             waiting: Waiting::default(),
             fallbacks: VecDeque::new(),
@@ -213,25 +215,14 @@ impl Node {
         release: Release,
     ) {
         op.waiting.ask(to, self.shared.now(), hint_for);
-        self.shared.outbox.send(release, to, self.copy_of(op, id, hint_for));
+        let copy = copy_of(&self.shared, op, id, hint_for);
+        self.shared.outbox.send(release, to, copy);
     }
 
     /// The request of this put that `to` has not answered, made anew.
     pub(crate) fn pending_copy(&self, id: u64, to: Incarnation) -> Option<Message> {
         let op = self.puts.get(&id)?;
-        Some(self.copy_of(op, id, op.waiting.asked(to)?.stands_for))
-    }
-
-    fn copy_of(&self, op: &PutOp, id: u64, hint_for: Option<Incarnation>) -> Message {
-        Message::Replicate(Replicate {
-            op: id,
-            key: op.key.clone(),
-            state: op.state.clone(),
-            hint_for,
-            remaining_ms: self.shared.remaining(op.deadline),
-            purpose: Purpose::Put,
-            applied: op.applied.clone(),
-        })
+        Some(copy_of(&self.shared, op, id, op.waiting.asked(to)?.stands_for))
     }
 
     /// Asks the next live fallback to hold the state for `target`. If there is none, or no time is
@@ -270,7 +261,7 @@ impl Node {
             return;
         }
         let here = op.is_local_pending.then_some((self.shared.me(), op.stands_for));
-        for owner in self.last_hopes(self.shared.named(op.partition), &op.quorum, &op.waiting, here) {
+        for owner in last_hopes(&self.shared, self.shared.named(op.partition), &op.quorum, &op.waiting, here) {
             self.ask_replica(op, id, owner, None, release);
             op.waiting.replace(owner, false);
         }
@@ -407,6 +398,18 @@ impl Node {
     }
 }
 
+fn copy_of(shared: &Shared, op: &PutOp, id: u64, hint_for: Option<Incarnation>) -> Message {
+    Message::Replicate(Replicate {
+        op: id,
+        key: op.key.clone(),
+        state: op.state.clone(),
+        hint_for,
+        remaining_ms: shared.remaining(op.deadline),
+        purpose: op.purpose,
+        applied: op.applied.clone(),
+    })
+}
+
 /// Only a fresh write may leave before it is synced here.
 fn release_of(put: &Put, state: &State, was_applied: bool) -> Release {
     // A crash would otherwise lose the dedup record of an increment that lives on in a later sum.
@@ -420,6 +423,9 @@ fn reply_to(shared: &Shared, put: &Put, state: &State, was_applied: bool) -> Rep
     let (achieved, wall_ms) = (Achieved::default(), shared.wall_ms());
     if put.intent == Intent::Transaction {
         return redis::reply(Outcome::AppliedBefore);
+    }
+    if put.intent == Intent::Merge {
+        return Reply::Put { context: Bytes::new(), siblings: 0, achieved, was_applied, by: None };
     }
     if put.intent == Intent::Update {
         let entries = maps::update_of(put).map(|update| map::counts(state, wall_ms, &update)).unwrap_or_default();

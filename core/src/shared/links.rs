@@ -1,0 +1,110 @@
+//! What this node knows of its links to other regions, and how protocols call them.
+//! Not here: how that knowledge is kept up to date (`repair/regions/greetings`).
+
+use std::collections::BTreeMap;
+
+use super::Shared;
+use super::effect::{Effect, Failure, RegionEffect};
+use super::message::{FencingToken, RegionCall, RegionRequest};
+use super::operation::Owner;
+use super::outbox::Release;
+use crate::base::id::{ClusterId, Key, RegionId};
+use crate::base::time::Time;
+use crate::placement::layout::{Greeting, Regions};
+
+/// After so many intervals without an answer, a region is unreachable and a call is late.
+pub(crate) const SILENT_INTERVALS: u64 = 5;
+
+/// The links of one node.
+#[derive(Debug, Default)]
+pub(crate) struct Links {
+    /// One for each declared region, by name.
+    pub(crate) of: BTreeMap<String, Link>,
+    /// The positions of the shared maps that are being compacted, and until when they are not sent.
+    pub(crate) paused: BTreeMap<u64, Time>,
+    /// How the puts of foreign states have ended, by call and place in it.
+    pub(crate) merged: Vec<(u64, u32, Result<(), Failure>)>,
+}
+
+/// The way from this node to one other region.
+#[derive(Debug, Default)]
+pub(crate) struct Link {
+    /// The last greeting, unless there is an objection to it.
+    pub(crate) greeting: Option<Box<Greeting>>,
+    pub(crate) objection: Option<String>,
+    /// Why the last attempt has failed, if it has.
+    pub(crate) trouble: Option<String>,
+    /// When the region last gave an answer that was no refusal, and since when it has done so without a long break.
+    pub(crate) answered_at: Time,
+    pub(crate) steady_since: Time,
+    pub(crate) round_trip_ms: u64,
+    /// The gateway's newest token, and the newest one that this node may use.
+    pub(crate) offered: Option<FencingToken>,
+    pub(crate) token: Option<FencingToken>,
+    /// Whether this node has an old backlog for the region.
+    pub(crate) is_behind: bool,
+}
+
+impl Shared {
+    /// What the layout says about regions, unless this cluster has never declared any.
+    pub(crate) fn regions(&self) -> Option<&Regions> {
+        self.layout.as_ref().map(|layout| &layout.regions).filter(|regions| !regions.is_empty())
+    }
+
+    /// The regions with which `key` is exchanged.
+    pub(crate) fn partners_of(&self, key: &Key) -> impl Iterator<Item = RegionId> + use<'_> {
+        let partners = self.regions().map(|regions| regions.partners_of(&key.bucket_name()));
+        partners.into_iter().flatten().map(|partner| partner.id)
+    }
+
+    pub(crate) fn is_shared(&self, key: &Key) -> bool {
+        self.partners_of(key).next().is_some()
+    }
+
+    pub(crate) fn is_shared_with(&self, key: &Key, region: RegionId) -> bool {
+        self.partners_of(key).any(|partner| partner == region)
+    }
+
+    /// Reads a client's token for `key` as one of this cluster, or else as one of another region of its bucket.
+    pub(crate) fn read_token<T, E>(&self, key: &Key, read: impl Fn(ClusterId) -> Result<T, E>) -> Result<T, E> {
+        read(self.cluster_id()).or_else(|error| {
+            let others = self.regions().map(|regions| regions.clusters_of(&key.bucket_name()));
+            others.into_iter().flatten().find_map(|cluster| read(cluster).ok()).ok_or(error)
+        })
+    }
+
+    /// The link to a region, if that has answered lately and there is no objection to it.
+    pub(crate) fn live_link(&self, region: RegionId) -> Option<&Link> {
+        self.links.of.get(self.regions()?.name_of(region)?).filter(|link| self.is_live(link))
+    }
+
+    pub(crate) fn is_live(&self, link: &Link) -> bool {
+        link.greeting.is_some() && link.answered_at.until(self.now()) < self.region_timeout_ms()
+    }
+
+    pub(crate) fn region_timeout_ms(&self) -> u64 {
+        self.settings.region_interval_ms * SILENT_INTERVALS
+    }
+
+    /// Calls a region that was accepted. Returns the number of the operation.
+    pub(crate) fn call_region(&mut self, release: Release, region: RegionId, request: RegionRequest) -> u64 {
+        let name = self.regions().and_then(|regions| regions.name_of(region)).cloned().unwrap_or_default();
+        self.call_region_by_name(release, name, request)
+    }
+
+    /// The same for any declared region.
+    pub(crate) fn call_region_by_name(&mut self, release: Release, region: String, request: RegionRequest) -> u64 {
+        let op = self.outbox.new_op(Owner::Region).number;
+        if let Some((regions, other)) = self.regions().and_then(|regions| Some((regions, regions.others.get(&region)?)))
+        {
+            let call =
+                RegionCall { op, from: regions.id, to: other.identity.map(|it| it.id).unwrap_or_default(), request };
+            self.tell_driver(release, RegionEffect::Call { region, call });
+        }
+        op
+    }
+
+    pub(crate) fn tell_driver(&mut self, release: Release, effect: RegionEffect) {
+        self.outbox.push(release, Effect::Region(Box::new(effect)));
+    }
+}
