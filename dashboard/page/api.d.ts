@@ -64,6 +64,17 @@ export interface Applied {
   text: string;
 }
 
+export interface Backlog {
+  /** About how many keys are pending, without those that a full sync has yet to reach. */
+  keys: number;
+  /** The age of the oldest pending key. */
+  lagMs: number;
+  /** The members of the sending region that these figures leave out. */
+  nodesUnheard: number;
+  /** About how many partitions are in a full sync. */
+  partitionsSyncing: number;
+}
+
 /** The time in which a fault plan was seen to be active. */
 export interface Band {
   fromMs: number;
@@ -162,13 +173,15 @@ export interface Facts {
   name: string;
   /** Null with a leader, and while it is unknown. */
   r: number | null;
+  /** What the other regions call this one. Null: it has no such name. */
+  region: string | null;
   w: number | null;
   /** Why faults, the load and `inspect` are not available, and how to get them. */
   whyNoFaults: string | null;
 }
 
 /** One of the two names in `between` may be `*`, which means all other nodes. */
-export type Fault = { kind: "cut"; sides: string[][] } | { between: string[]; kind: "delay"; ms: number } | { between: string[]; kind: "drop"; percent: number } | { kind: "pause"; node: string } | { kind: "crash"; node: string };
+export type Fault = { kind: "cut"; sides: string[][] } | { between: string[]; kind: "delay"; ms: number } | { between: string[]; kind: "drop"; percent: number } | { kind: "pause"; node: string } | { kind: "crash"; node: string } | { kind: "regionCut"; region: string } | { kind: "regionDelay"; ms: number; region: string };
 
 export interface Heal {
   /** Missing: all plans. */
@@ -392,6 +405,10 @@ export interface Point {
   differing: number | null;
   errors: number | null;
   hints: number | null;
+  /** The same for what comes from another region. */
+  lagInMs?: number | null;
+  /** The greatest lag of what goes to another region. It is missing if that was not observed. */
+  lagOutMs?: number | null;
   p50Ms: number | null;
   p99Ms: number | null;
   requests: number | null;
@@ -470,6 +487,28 @@ export interface RedisValue {
   valueBase64?: string | null;
 }
 
+/** Another region, as the members that answer see it. */
+export interface Region {
+  address: string;
+  buckets: SharedBucket[];
+  level: Level;
+  name: string;
+  /** What is wrong with the link, and what to do. It can quote the other region. */
+  problem: string | null;
+  /** What that region has yet to send here. Null: none of its nodes has reported lately, or no bucket is linked. */
+  receiving: Backlog | null;
+  /** Null: no member reaches it. */
+  roundTripMs: number | null;
+  /** What this region has yet to send there. Null: no member says so, or no bucket is linked. */
+  sending: Backlog | null;
+  state: RegionState;
+  /** The members that do not reach it. */
+  unreachedBy: string[];
+}
+
+/** As in `driftkv region status`. It is `unknown` while no member reports on the region. */
+export type RegionState = "unknown" | "refused" | "unreachable" | "linking" | "filling" | "behind" | "current";
+
 /** What one node holds of the key. */
 export interface Replica {
   /** Whether this is a primary that lacks writes, or that holds another state than the first one which lacks none. */
@@ -547,6 +586,12 @@ export interface Sentence {
   text: string;
 }
 
+export interface SharedBucket {
+  /** False: it is declared, but not exchanged yet. */
+  isLinked: boolean;
+  name: string;
+}
+
 /** One value of a key. */
 export interface Sibling {
   /** When it expires, in milliseconds since 1970. Missing: never. */
@@ -581,6 +626,8 @@ export interface Snapshot {
   nowMs: number;
   /** The fault plans that are active. */
   plans: Plan[];
+  /** The other regions, in the order of their names. */
+  regions: Region[];
   /** Null until a node has shown a layout. */
   ring: Ring | null;
   sentence: Sentence;

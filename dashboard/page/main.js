@@ -15,6 +15,7 @@ import { drawFaults, startFaults, takeNode } from "./panels/faults.js";
 import { drawHeader, startTheme } from "./panels/header.js";
 import { drawLoad, startLoad } from "./panels/load.js";
 import { drawNodes } from "./panels/nodes.js";
+import { drawRegions } from "./panels/regions.js";
 import { drawReplicas } from "./panels/replicas.js";
 import { drawRequests, startRequests } from "./panels/requests.js";
 import { detailTabs, markOverflows } from "./panels/tabs.js";
@@ -37,11 +38,13 @@ function draw() {
   drawVerdict();
   if (!snapshot) return;
   // Order: the faults come before the ring, which shows the sides that are chosen there.
+  // The regions do too, because they take some of its room.
   const parts = [
     drawTour,
     drawRequests,
     drawFaults,
     drawLoad,
+    drawRegions,
     drawRing,
     drawNodes,
     drawReplicas,

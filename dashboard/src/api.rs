@@ -4,6 +4,7 @@
 mod calls;
 #[cfg(test)]
 mod declarations;
+mod regions;
 mod snapshot;
 
 use driftkv_client::KvError;
@@ -16,6 +17,7 @@ pub use calls::{
     Answer, Applied, BucketSizes, Disturbance, Fault, Heal, Healed, Inspected, Intent, LoadOrder, LoadPreview, Nothing,
     Op, Participant, Placement, Preview, ReadMode, Request, Subject,
 };
+pub use regions::{Backlog, Region, RegionState, SharedBucket};
 pub use snapshot::{
     Band, Bucket, Disk, Duty, Event, Facts, Hints, Level, Load, Mode, Move, Node, Plan, PlannedFault, Point, Ring,
     Sentence, Snapshot, Store,

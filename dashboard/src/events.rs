@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use driftkv_admin::health::{self, Finding, is_settled};
+use driftkv_admin::regions::State;
 use driftkv_proto::v1::Mode;
 
 use crate::api::{Event, Level};
 use crate::differences::Differences;
 use crate::phrases::list;
 use crate::picture::{ClusterView, NO_ANSWER, WatchedNode};
-use crate::plans;
+use crate::{plans, regions};
 
 const EVENTS_MAX: usize = 200;
 /// On slow links, hints and differences come and go all the time. Such a change is reported once it has lasted this
@@ -28,7 +29,7 @@ pub struct Events {
     unsteady: BTreeMap<Condition, u64>,
 }
 
-/// Something that holds for a while, and the name of the node that it is about, if there is one.
+/// Something that holds for a while, and the name of the node or region that it is about, if there is one.
 type Condition = (What, String);
 
 /// Causes come before their effects, because the events of one second are reported in this order.
@@ -49,6 +50,10 @@ enum What {
     /// A leader, by its term.
     Leads(u64),
     Full,
+    /// Another region that is declared.
+    Region,
+    /// The state of the link to another region. The next one ends it, so its end is not reported.
+    Link(State),
     Moving,
     Hints,
     Differing,
@@ -59,18 +64,23 @@ impl Events {
         let mut now = conditions(picture, differences);
         let before = self.holding.take().unwrap_or_else(|| {
             // These were there before anybody watched.
-            let is_usual = |(what, _): &&Condition| matches!(what, What::Member | What::Process(_) | What::Leads(_));
+            let is_usual = |(what, _): &&Condition| {
+                matches!(what, What::Member | What::Process(_) | What::Leads(_) | What::Region)
+            };
             now.iter().filter(is_usual).cloned().collect()
         });
         now.extend(before.iter().filter(|it| !is_observed(it, picture, differences)).cloned());
         self.hold_back(&before, &mut now, picture.now_ms);
-        let mut changes: BTreeMap<(&What, bool), Vec<&str>> = BTreeMap::new();
+        let mut changes: BTreeMap<_, Vec<&str>> = BTreeMap::new();
         for condition @ (what, name) in now.symmetric_difference(&before) {
             let ran = |(other, of): &Condition| matches!(other, What::Process(_)) && of == name;
             let has_begun = now.contains(condition);
             let is_change = match what {
                 What::Process(_) => before.iter().any(ran),
-                What::Member | What::Plan(_) | What::Hints => true,
+                What::Member | What::Plan(_) | What::Hints | What::Region => true,
+                // That a region is current is no news to someone who has seen it in no other state.
+                What::Link(State::Current) => before.iter().any(|it| matches!(it.0, What::Link(_)) && it.1 == *name),
+                What::Link(_) => true,
                 // A cut is noticed link by link, and its end is reported as a whole.
                 What::Broken(other)
                     if [name, other].iter().any(|it| before.contains(&(What::CutOff, (*it).clone()))) =>
@@ -82,9 +92,11 @@ impl Events {
             };
             // The nodes that restart together share one event, whatever their boots are.
             let what = if matches!(what, What::Process(_)) { &What::Process(0) } else { what };
-            changes.entry((what, has_begun)).or_default().extend(is_change.then_some(name.as_str()));
+            // Each region has events of its own.
+            let apart = matches!(what, What::Region | What::Link(_)).then_some(name);
+            changes.entry((what, has_begun, apart)).or_default().extend(is_change.then_some(name.as_str()));
         }
-        for ((what, has_begun), names) in changes.into_iter().filter(|(_, names)| !names.is_empty()) {
+        for ((what, has_begun, _), names) in changes.into_iter().filter(|(_, names)| !names.is_empty()) {
             let reported = if has_begun { Some(beginning(what, &list(&names))) } else { end(what, &list(&names)) };
             reported.into_iter().for_each(|(level, text)| self.add(picture.now_ms, level, text));
         }
@@ -141,6 +153,8 @@ fn conditions(picture: &ClusterView, differences: &Differences) -> BTreeSet<Cond
     leaders.iter().for_each(|(name, term)| add(true, What::Leads(*term), name));
     let is_seen = picture.answers().next().is_some() && !picture.is_awaited();
     add(layout.mode() != Mode::Leaderless && is_seen && leaders.is_empty(), What::Leaderless, "");
+    layout.regions.iter().flat_map(|declared| &declared.regions).for_each(|it| add(true, What::Region, &it.name));
+    regions::summaries(picture).iter().for_each(|region| add(true, What::Link(region.state), &region.name));
     add(!is_settled(layout), What::Moving, "");
     picture.hints().keys().for_each(|name| add(true, What::Hints, name));
     add(!differences.differing.is_empty(), What::Differing, "");
@@ -151,7 +165,8 @@ fn conditions(picture: &ClusterView, differences: &Differences) -> BTreeSet<Cond
 fn is_observed((what, name): &Condition, picture: &ClusterView, differences: &Differences) -> bool {
     let is = |name: &str, test: fn(&WatchedNode) -> bool| picture.members().filter(|node| node.name == name).all(test);
     match what {
-        What::Plan(_) | What::Member | What::Moving | What::Leaderless => true,
+        What::Plan(_) | What::Member | What::Moving | What::Leaderless | What::Region => true,
+        What::Link(_) => picture.answers().next().is_some() && !picture.is_awaited(),
         What::Silent | What::Process(_) | What::Full | What::Leads(_) => is(name, |node| node.answer().is_some()),
         What::State(_) => is(name, |node| node.answer().is_some() || node.has_failed()),
         What::CutOff => is(name, WatchedNode::serves) && picture.answers().count() > 1,
@@ -178,6 +193,8 @@ fn beginning(what: &What, names: &str) -> (Level, String) {
         What::Leaderless => (Level::Critical, "The cluster lost its leader.".to_owned()),
         What::Leads(term) => (Level::Ok, format!("{names} took the lead, in term {term}.")),
         What::Full => (Level::Critical, format!("{names} ran out of room for writes.")),
+        What::Region => (Level::Busy, format!("{names} was declared as another region.")),
+        What::Link(state) => (regions::level(*state), regions::event(*state, names)),
         What::Moving => (Level::Busy, "Partitions began to move.".to_owned()),
         What::Hints if names.is_empty() => (Level::Busy, "Hints for a former member began to wait.".to_owned()),
         What::Hints => (Level::Busy, format!("Hints for {names} began to wait.")),
@@ -194,11 +211,12 @@ fn end(what: &What, names: &str) -> Option<(Level, String)> {
         What::CutOff => format!("{names} regained contact with the others."),
         What::Broken(other) => format!("{other} regained contact with {names}."),
         What::Full => format!("{names} had room for writes again."),
+        What::Region => format!("{names} was no longer declared as another region."),
         What::Moving => "All partitions were in place.".to_owned(),
         What::Hints if names.is_empty() => "The hints for a former member were gone.".to_owned(),
         What::Hints => format!("The hints for {names} were handed over."),
         What::Differing => "Replicas agreed again.".to_owned(),
-        What::Process(_) | What::Leaderless | What::Leads(_) => return None,
+        What::Process(_) | What::Leaderless | What::Leads(_) | What::Link(_) => return None,
     };
     Some((Level::Ok, text))
 }
@@ -294,6 +312,21 @@ mod tests {
         assert_eq!(reported(&mut events, &mut scene), ["n4 did not answer.", "n2 took the lead, in term 7."]);
         scene.layout.members.pop();
         assert_eq!(reported(&mut events, &mut scene), ["n4 left the cluster."]);
+    }
+
+    #[test]
+    fn each_change_of_a_link_is_reported_and_silence_changes_none() {
+        let (mut events, mut scene) = (Events::default(), Scene::new(3, 8));
+        scene.link("us", |_| {});
+        assert_eq!(reported(&mut events, &mut scene), [""; 0], "a region that is current is no news");
+        scene.link("us", |link| link.is_reachable = false);
+        assert_eq!(reported(&mut events, &mut scene), ["The region us stopped answering."]);
+        scene.silent = vec![0, 1, 2];
+        assert_eq!(reported(&mut events, &mut scene), ["n0, n1 and n2 did not answer."]);
+        scene.silent.clear();
+        assert_eq!(reported(&mut events, &mut scene), ["n0, n1 and n2 answered again."]);
+        scene.link("us", |_| {});
+        assert_eq!(reported(&mut events, &mut scene), ["The region us became current."]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use driftkv_proto::v1::{RequestStatus, StatusReply};
 use crate::api::{Band, Point};
 use crate::differences::Differences;
 use crate::picture::{ClusterView, Dated};
-use crate::plans;
+use crate::{plans, regions};
 
 const SPAN_MS: u64 = 300_000;
 /// Two reports that are further apart say too little about the last second.
@@ -39,6 +39,8 @@ impl History {
         let traffic = self.count(picture);
         let traffic = traffic.as_ref();
         let tenths = |rate: f64| (rate * 10.0).round() / 10.0;
+        let mut regions = regions::summaries(picture);
+        regions.retain(|region| region.is_linked);
         self.points.push_back(Point {
             at_ms: picture.now_ms,
             requests: traffic.map(|it| tenths(it.per_second)),
@@ -47,6 +49,8 @@ impl History {
             p99_ms: traffic.and_then(|it| it.percentile_ms(99)),
             hints: picture.answers().next().map(|_| picture.hints().values().sum()),
             differing: differences.is_known.then_some(differences.differing.len()),
+            lag_out_ms: regions.iter().map(|region| region.sending.lag_ms).max(),
+            lag_in_ms: regions.iter().filter_map(|region| Some(region.receiving?.lag_ms)).max(),
         });
         self.note_plans(picture);
         self.forget(picture.now_ms);

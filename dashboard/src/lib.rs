@@ -5,7 +5,7 @@
 //! - [`Cluster`]: what the program provides
 //! - `api`: the JSON of all calls, from which `page/api.d.ts` is made
 //! - `watch`: asks the nodes, and keeps a `picture` of what they said
-//! - `sentence`, `events`, `history` and `differences`: pure functions of pictures
+//! - `sentence`, `events`, `history`, `differences` and `regions`: pure functions of pictures
 //! - `calls`: what the page can ask for
 //! - `server`: HTTP, and who is admitted
 //!
@@ -29,6 +29,7 @@ mod history;
 mod phrases;
 mod picture;
 mod plans;
+mod regions;
 mod sentence;
 mod server;
 mod snapshot;

@@ -64,6 +64,10 @@ pub fn planned(fault: &Fault, members: &[String]) -> PlannedFault {
         }
         Fault::Pause { every_ms: None, .. } => format!("a pause of {}", list(&nodes)),
         Fault::Crash { .. } => format!("a crash of {}", list(&nodes)),
+        Fault::RegionCut { region } => format!("a cut of the link to the region {region}"),
+        Fault::RegionDelay { region, law: Law::Constant { mean_ms } } => {
+            format!("a delay of {} each way on the link to the region {region}", written(*mean_ms))
+        }
         other => other.describe(),
     };
     PlannedFault { kind: fault.kind(), text, sides, ends, nodes }

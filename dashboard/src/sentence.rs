@@ -13,8 +13,9 @@ use driftkv_user_io::shell::quoted;
 use crate::api::{Level, Sentence};
 use crate::phrases::{count, list, they};
 use crate::picture::{ClusterView, NO_ANSWER, WatchedNode};
-use crate::plans;
+use crate::{plans, regions};
 
+mod region;
 #[cfg(test)]
 mod tests;
 
@@ -51,6 +52,7 @@ pub fn of(picture: &ClusterView, differing: usize) -> Sentence {
         case.space(),
         case.damage(),
         case.credentials(),
+        region::of(picture),
         case.moves(),
         case.repair(),
         case.plan(),
@@ -324,6 +326,12 @@ impl Case<'_> {
         let nodes = count(self.layout.members.len() as u64, "node serves", "nodes serve and reach each other");
         let leader = self.picture.leaders().into_iter().max_by_key(|(_, term)| *term);
         let leader = leader.map(|(name, _)| format!(", and {name} leads")).unwrap_or_default();
-        say(Level::Ok, format!("All is well: {nodes}{leader}."))
+        let others: Vec<String> = regions::summaries(self.picture).into_iter().map(|region| region.name).collect();
+        let regions = match others.len() {
+            0 => String::new(),
+            1 => format!(", and the region {} is current", list(&others)),
+            _ => format!(", and the regions {} are current", list(&others)),
+        };
+        say(Level::Ok, format!("All is well: {nodes}{leader}{regions}."))
     }
 }

@@ -19,6 +19,7 @@ pub fn facts(picture: &ClusterView, name: &str, cluster: &dyn Cluster) -> Facts 
     let is_closed = |status: &StatusReply| status.security.as_ref().is_some_and(|security| security.is_required);
     Facts {
         name: name.to_owned(),
+        region: picture.layout.as_ref().and_then(|layout| Some(layout.regions.as_ref()?.name.clone())),
         mode: picture.mode().map(|mode| match mode {
             v1::Mode::Leaderless => Mode::Leaderless,
             v1::Mode::Leader => Mode::Leader,

@@ -19,7 +19,7 @@ use crate::differences::Differences;
 use crate::events::Events;
 use crate::history::History;
 use crate::picture::ClusterView;
-use crate::{Cluster, Line, Settings, Trouble, sentence, snapshot};
+use crate::{Cluster, Line, Settings, Trouble, regions, sentence, snapshot};
 pub use node::ANSWER_MAX;
 use roster::Roster;
 
@@ -100,6 +100,7 @@ impl Watcher {
             sentence,
             nodes: picture.nodes.iter().map(|node| snapshot::node(&picture, node)).collect(),
             ring: snapshot::ring(&picture, &state.differences),
+            regions: regions::shown(&picture),
             plans: snapshot::plans(&picture, cluster),
             load,
             history: state.history.points.iter().cloned().collect(),
@@ -268,6 +269,8 @@ mod tests {
             p99_ms: number,
             hints: Some(1_000),
             differing: Some(1_000),
+            lag_out_ms: None,
+            lag_in_ms: None,
         };
         watcher.state().history.points = vec![point; 300].into();
         let bytes = serde_json::to_vec(&watcher.snapshot(None)).unwrap().len();

@@ -1,4 +1,5 @@
-// The last five minutes as four small charts, with the faults as bands behind the lines.
+// The last five minutes as four small charts, with the faults as bands behind the lines. A cluster with
+// other regions has a fifth one beside them.
 // A second that nobody observed is a gap in the line. The figures above a chart are the newest ones,
 // or those of the second under the pointer.
 
@@ -43,11 +44,26 @@ const CHARTS = [
   { title: "Differing partitions", series: [{ field: "differing", name: "", style: "main" }], write: short, least: 5 },
 ];
 
+/** @type {Chart} */
+const LAG = {
+  title: "Lag between regions",
+  series: [
+    { field: "lagOutMs", name: "outgoing", style: "main" },
+    { field: "lagInMs", name: "incoming", style: "tail" },
+  ],
+  write: latency,
+  least: 500,
+};
+
 /** @type {number | null} Where the pointer is in a chart, from 0 to 1. */
 let pointed = null;
 
 export function startCharts() {
-  const charts = byId("charts");
+  for (const id of ["charts", "lag-chart"]) followPointer(byId(id));
+}
+
+/** @param {HTMLElement} charts */
+function followPointer(charts) {
   charts.addEventListener("pointermove", ({ target, clientX }) => {
     const box = target instanceof Element ? target.closest(".plot")?.getBoundingClientRect() : null;
     pointed = box ? (clientX - box.left) / box.width : null;
@@ -60,7 +76,7 @@ export function startCharts() {
 }
 
 /** @param {Snapshot} snapshot */
-export function drawCharts({ history, bands, nowMs, nodes }) {
+export function drawCharts({ history, bands, nowMs, nodes, regions }) {
   const minutes = Math.max(1, Math.min(SPANS.length, Math.ceil((nowMs - (history[0]?.atMs ?? nowMs)) / MINUTE_MS)));
   const windowMs = minutes * MINUTE_MS;
   render(byId("history-title"), `The last ${SPANS[minutes - 1]}`);
@@ -76,6 +92,7 @@ export function drawCharts({ history, bands, nowMs, nodes }) {
     byId("charts"),
     CHARTS.map((chart) => figure(chart, points, shown, visible, start, windowMs)),
   );
+  render(byId("lag-chart"), regions.length > 0 && figure(LAG, points, shown, visible, start, windowMs));
   render(
     byId("charts-note"),
     pointed != null && h("span", {}, `${clock(shownMs)}${band ? ` · ${band.text}` : ""}`),
@@ -101,8 +118,8 @@ function figure({ title, series, write, least }, points, shown, bands, start, wi
   const figures = series.map(({ field, name, style }) => {
     const value = shown?.[field];
     if (style === "failed" && !points.some((point) => point[field])) return null;
-    if (value == null)
-      return style === "main" && h("span.series", {}, shown?.requests === 0 ? "no requests" : "not observed");
+    const isIdle = field !== "lagOutMs" && shown?.requests === 0;
+    if (value == null) return style === "main" && h("span.series", {}, isIdle ? "no requests" : "not observed");
     return h(`span.figure.${style}`, {}, h("b", {}, write(value)), name && h("span.series", {}, ` ${name}`));
   });
   const lines = series.map(({ field, style }) => {

@@ -22,6 +22,8 @@ const ACTIONS = {
   drop: "Drop messages",
   pause: "Pause the node",
   crash: "Crash the node",
+  "region-cut": "Cut the link",
+  "region-delay": "Slow down the link",
 };
 
 const form = find("fault-form", HTMLFormElement);
@@ -52,7 +54,7 @@ export function startFaults() {
  * @param {string} name
  */
 export function takeNode(name) {
-  if (!actionTabs.shows("faults") || form.hidden) return false;
+  if (!actionTabs.shows("faults") || form.hidden || chosenRegion()) return false;
   if (kind.value === "cut") toggleSide(name);
   else select(kind.value === "pause" || kind.value === "crash" ? "victim" : "link-from").value = name;
   change();
@@ -67,19 +69,33 @@ export function takeNode(name) {
 export function prepareFault(fault, name) {
   actionTabs.show("faults");
   kind.value = fault;
+  select("reach").value = "";
   sideA.clear();
   takeNode(name);
   change({ selected: null });
   input("fault-seconds").focus();
 }
 
+/**
+ * Opens the form with a fault of the link to another region.
+ * @param {"cut" | "delay"} fault
+ * @param {string} region
+ */
+export function prepareRegionFault(fault, region) {
+  actionTabs.show("faults");
+  kind.value = fault;
+  select("reach").value = region;
+  input("fault-seconds").focus();
+}
+
 /** @param {Snapshot} snapshot */
 export function drawFaults(snapshot) {
-  const { cluster, plans } = snapshot;
+  const { cluster, plans, regions } = snapshot;
   const names = members();
   form.hidden = !cluster.allowsFaults;
   render(byId("no-faults"), !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))));
-  showWhen(form, kind.value);
+  offer(select("reach"), [["", "In this region"], ...regions.map(({ name }) => [name, `On the link to ${name}`])]);
+  showWhen(form, chosenKind(), regions.length > 0 && canCrossRegions() ? "reach" : "");
   // A crash happens once, but counts against the quorum for as long as its plan lasts.
   input("fault-seconds").defaultValue = kind.value === "crash" ? "5" : "60";
   const options = names.map((name) => [name]);
@@ -88,7 +104,7 @@ export function drawFaults(snapshot) {
   offer(select("link-to"), [["*", "all others"], ...options.filter(([name]) => name !== select("link-from").value)]);
   render(byId("side"), names.map(choice));
   const isOpen = actionTabs.shows("faults") && cluster.allowsFaults;
-  const isChoosing = isOpen && kind.value === "cut" && sideA.size > 0;
+  const isChoosing = isOpen && chosenKind() === "cut" && sideA.size > 0;
   state.chosenSides = new Map(isChoosing ? names.map((name) => [name, sideA.has(name) ? "A" : "B"]) : []);
   const circumstances = [plans.map((plan) => plan.id), state.lost?.code];
   render(byId("fault-preview"), previewView(preview(isOpen ? typed() : null, circumstances)));
@@ -109,7 +125,7 @@ function previewView(previewed) {
     outcome && "problem" in outcome && problemNotice(outcome.problem),
     shown && h("p", {}, sentence(shown.text)),
     shown?.quorumLoss && consent(shown.quorumLoss, isGiven, toggle),
-    h("button.button.primary", { "aria-disabled": !isReady && "true" }, ACTIONS[kind.value]),
+    h("button.button.primary", { "aria-disabled": !isReady && "true" }, ACTIONS[chosenKind()]),
     failure && h("div", { role: "alert" }, problemNotice(failure)),
     shown && command(shown.command),
   ];
@@ -153,19 +169,37 @@ function typed() {
 /** @returns {Fault | null} */
 function typedFault() {
   const between = [select("link-from").value, select("link-to").value];
-  switch (kind.value) {
+  switch (chosenKind()) {
+    case "region-cut":
+      return { kind: "regionCut", region: chosenRegion() };
+    case "region-delay":
+      return { kind: "regionDelay", region: chosenRegion(), ms: input("delay").valueAsNumber };
     case "delay":
       return { kind: "delay", between, ms: input("delay").valueAsNumber };
     case "drop":
       return { kind: "drop", between, percent: input("loss").valueAsNumber };
     case "pause":
+      return { kind: "pause", node: select("victim").value };
     case "crash":
-      return { kind: kind.value, node: select("victim").value };
+      return { kind: "crash", node: select("victim").value };
     default: {
       const sides = [true, false].map((isA) => members().filter((name) => sideA.has(name) === isA));
       return sides.every((side) => side.length > 0) ? { kind: "cut", sides } : null;
     }
   }
+}
+
+function chosenKind() {
+  return chosenRegion() ? `region-${kind.value}` : kind.value;
+}
+
+/** The region whose link is to be disturbed. It is empty if the fault stays in this region. */
+function chosenRegion() {
+  return canCrossRegions() ? select("reach").value : "";
+}
+
+function canCrossRegions() {
+  return kind.value === "cut" || kind.value === "delay";
 }
 
 function members() {

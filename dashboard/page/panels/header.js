@@ -44,9 +44,10 @@ export function drawHeader() {
 
 /** @param {import("../api.js").Snapshot} snapshot */
 function facts(snapshot) {
-  const { mode, n, r, w, isSloppy, isClosed } = snapshot.cluster;
+  const { mode, n, r, w, isSloppy, isClosed, region } = snapshot.cluster;
   const quorums = Object.entries({ N: n, R: r, W: w }).filter(([, value]) => value != null);
   return [
+    region && `region ${region}`,
     count(snapshot.nodes.length, "node"),
     quorums.map((pair) => pair.join(" = ")).join(", "),
     mode === "leader" && "with a leader",

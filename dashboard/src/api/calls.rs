@@ -169,6 +169,8 @@ pub enum Fault {
     Drop { between: Vec<String>, percent: f64 },
     Pause { node: String },
     Crash { node: String },
+    RegionCut { region: String },
+    RegionDelay { region: String, ms: u32 },
 }
 
 #[derive(Clone, Debug, Serialize)]

@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use super::Region;
+
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -13,6 +15,8 @@ pub struct Snapshot {
     pub nodes: Vec<Node>,
     /// Null until a node has shown a layout.
     pub ring: Option<Ring>,
+    /// The other regions, in the order of their names.
+    pub regions: Vec<Region>,
     /// The fault plans that are active.
     pub plans: Vec<Plan>,
     /// The load that runs, or the last one.
@@ -29,6 +33,8 @@ pub struct Snapshot {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Facts {
     pub name: String,
+    /// What the other regions call this one. Null: it has no such name.
+    pub region: Option<String>,
     /// Null until a node has shown a layout.
     pub mode: Option<Mode>,
     pub n: Option<u32>,
@@ -246,6 +252,12 @@ pub struct Point {
     pub p99_ms: Option<f64>,
     pub hints: Option<u64>,
     pub differing: Option<usize>,
+    /// The greatest lag of what goes to another region. It is missing if that was not observed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lag_out_ms: Option<u64>,
+    /// The same for what comes from another region.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lag_in_ms: Option<u64>,
 }
 
 /// The time in which a fault plan was seen to be active.

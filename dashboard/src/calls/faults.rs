@@ -1,6 +1,7 @@
 //! Makes a fault plan of what a person has chosen, says what it would do, and has the program inject or end it.
 //! Invariant: a plan has `allowQuorumLoss` only if the call has. The program and the nodes check it again.
 
+use driftkv_admin::regions;
 use driftkv_proto::faults::{self, Cut, DropRule, EXPERIMENT_MS_MAX, Experiment, Law, Links, Places, Refusal};
 use driftkv_user_io::shell::quoted;
 
@@ -37,7 +38,7 @@ pub async fn heal(watcher: &Watcher, picture: ClusterView, Heal { id }: Heal) ->
     Ok(Healed { command })
 }
 
-/// A plan with a new id, which names only members and which nodes can read.
+/// A plan with a new id, which names only members and declared regions, and which nodes can read.
 fn plan(picture: &ClusterView, wish: &Disturbance) -> Result<Experiment, Problem> {
     check_faults_are_allowed(picture)?;
     let for_ms = u64::from(wish.seconds) * 1_000;
@@ -45,6 +46,10 @@ fn plan(picture: &ClusterView, wish: &Disturbance) -> Result<Experiment, Problem
         return Err(Problem::invalid("A fault lasts from 1 to 3,600 seconds."));
     }
     let fault = fault(&wish.fault, for_ms)?;
+    let is_declared = |name: &&str| picture.layout.as_ref().is_some_and(|it| regions::named(it, name).is_some());
+    if let Some(name) = fault.region().filter(|name| !is_declared(name)) {
+        return Err(Problem::invalid(format!("This cluster has no other region with the name {name:?}.")));
+    }
     let id = format!("{}-{:08x}", fault.kind(), rand::random::<u32>());
     let plan =
         Experiment { id, for_ms, seed: 0, allow_quorum_loss: true, faults: vec![fault], places: Places::default() };
@@ -70,6 +75,10 @@ fn fault(wish: &Fault, for_ms: u64) -> Result<faults::Fault, Problem> {
         Fault::Drop { .. } => return Err(Problem::invalid("The share of lost messages is above 0 and at most 100 %.")),
         Fault::Pause { node } => faults::Fault::Pause { node: node.clone(), down_ms: for_ms, every_ms: None },
         Fault::Crash { node } => faults::Fault::Crash { node: node.clone(), after_ms: 0 },
+        Fault::RegionCut { region } => faults::Fault::RegionCut { region: region.clone() },
+        Fault::RegionDelay { region, ms } => {
+            faults::Fault::RegionDelay { region: region.clone(), law: Law::Constant { mean_ms: (*ms).into() } }
+        }
     })
 }
 
@@ -149,6 +158,7 @@ mod tests {
             (pause.clone(), 0),
             (pause, 3_601),
             (json!({"kind": "crash", "node": "n0}], allowQuorumLoss: true, faults: [{kind: crash, node: n1"}), 9),
+            (json!({"kind": "regionCut", "region": "us"}), 9),
             (json!({"kind": "cut", "sides": [["n0"]]}), 9),
             (json!({"kind": "cut", "sides": [["n0"], []]}), 9),
             (json!({"kind": "delay", "between": ["n0"], "ms": 5}), 9),

@@ -5,7 +5,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use driftkv_admin::AdminEndpoint;
 use driftkv_proto::faults::Experiment;
-use driftkv_proto::v1::{ActiveExperiment, FaultStatus, Layout, Member, Mode, PeerStatus, StatusReply};
+use driftkv_proto::v1::{
+    ActiveExperiment, FaultStatus, Layout, Member, Mode, PeerStatus, Region, RegionDeclaration, RegionProgress,
+    RegionReport, RegionStatus, SharedBucket, StatusReply,
+};
 
 use super::{ClusterView, Dated, Poll, WatchedNode};
 use crate::{Cluster, Endpoint, Line, Settings, Trouble, Work};
@@ -58,6 +61,30 @@ impl Scene {
             let leadership = status.leadership.get_or_insert_default();
             (leadership.leads, leadership.term) = (leaders.contains(&index), term);
         }
+    }
+
+    /// Makes this cluster the region `eu`, which shares the bucket `carts` with one other. Every node reports that
+    /// link as current, with what `change` does to it.
+    pub fn link(&mut self, name: &str, change: impl FnOnce(&mut RegionStatus)) {
+        let (name, address) = (name.to_owned(), "far:7400".to_owned());
+        let names = vec![name.clone()];
+        self.layout.regions = Some(RegionDeclaration {
+            name: "eu".to_owned(),
+            regions: vec![Region { name: name.clone(), address: address.clone(), ..Region::default() }],
+            buckets: vec![SharedBucket { name: "carts".to_owned(), regions: names.clone(), linked: names }],
+        });
+        let progress = |members| Some(RegionProgress { members, ..RegionProgress::default() });
+        let mut link = RegionStatus {
+            name,
+            address,
+            is_linked: true,
+            is_reachable: true,
+            sending: progress(self.statuses.len() as u32),
+            receiving: vec![RegionReport { progress: progress(1), age_ms: 0 }],
+            ..RegionStatus::default()
+        };
+        change(&mut link);
+        self.statuses.iter_mut().for_each(|status| status.regions = vec![link.clone()]);
     }
 
     /// The picture of the next second.

@@ -33,6 +33,25 @@ fn all_is_well_only_once_every_member_has_answered() {
 }
 
 #[test]
+fn all_is_well_only_if_the_other_regions_are_current() {
+    let mut scene = Scene::new(3, 8);
+    scene.link("us", |_| {});
+    says(&mut scene, Level::Ok, "All is well: 3 nodes serve and reach each other, and the region us is current.");
+    scene.link("us", |link| link.sending.get_or_insert_default().lag_ms = 60_000);
+    says(&mut scene, Level::Warning, "The exchange with the region us is behind.");
+    scene.link("us", |link| link.is_refused = true);
+    says(&mut scene, Level::Critical, "Nothing is exchanged with the region us.");
+    scene.link("us", |link| {
+        link.is_reachable = false;
+        link.sending.get_or_insert_default().keys_pending = 7;
+    });
+    let text = "The region us does not answer, and 7 keys wait for it.";
+    assert_eq!(says(&mut scene, Level::Warning, text), "region status");
+    scene.plans = vec!["{for: 9s, faults: [{kind: region-cut, region: us}]}"];
+    assert_eq!(says(&mut scene, Level::Warning, text), HEAL);
+}
+
+#[test]
 fn damage_is_reported_until_it_has_healed_and_is_more_severe_if_it_cannot() {
     let mut scene = Scene::new(3, 8);
     let store =
