@@ -14,6 +14,7 @@ pub mod layout;
 mod look;
 pub mod maps;
 pub mod mistakes;
+pub mod region;
 mod secure;
 mod store;
 pub mod transfer;
@@ -56,6 +57,9 @@ pub enum Command {
     ///
     /// With one or two replicas, the defaults of replicationFactor and the quorums shrink to fit. Such
     /// a cluster keeps its number of copies when it grows.
+    ///
+    /// A file with one manifest for each region starts all of them, linked. Each gets the folder
+    /// DIR/REGION, and ports that begin 100 above those of the region before it.
     Up(UpArgs),
     /// Join running, empty nodes into one cluster
     ///
@@ -195,6 +199,9 @@ pub enum Command {
     /// Show or change the members: add, remove, drain and replace them, set addresses and zones
     #[command(subcommand)]
     Layout(LayoutCommand<Connection>),
+    /// Show, add, wait for and give up the other regions, with which buckets are shared
+    #[command(subcommand)]
+    Region(region::RegionCommand),
     /// Hold a cluster while you take snapshots of its disks
     #[command(subcommand)]
     Backup(backup::BackupCommand),

@@ -41,6 +41,9 @@ pub struct ClusterFile {
     /// The administrator's folder, from the data directory on. `None`: the nodes speak no TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials: Option<String>,
+    /// The name of its region, from the manifest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
     /// The nodes, in the manifest's order.
     pub nodes: Vec<NodeEntry>,
 }

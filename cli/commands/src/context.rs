@@ -85,11 +85,25 @@ mod tests {
         let in_file = |text: &str| {
             std::fs::write(file.path(), text).unwrap();
             let context_file = Some(file.path().to_owned());
-            read(&WriteArgs { w: None, r: None, context: None, context_file, request_id: None })
+            read(&WriteArgs {
+                w: None,
+                r: None,
+                context: None,
+                context_file,
+                request_id: None,
+                regions: Default::default(),
+            })
         };
         let as_word = |text: &str| {
             let context = Some(text.to_owned());
-            read(&WriteArgs { w: None, r: None, context, context_file: None, request_id: None })
+            read(&WriteArgs {
+                w: None,
+                r: None,
+                context,
+                context_file: None,
+                request_id: None,
+                regions: Default::default(),
+            })
         };
         let both = |text: &str| [in_file(text), as_word(text)];
         let answers = ["{\"context\": \"AQID\", \"siblings\": []}\n", "siblings: []\ncontext: AQID\n"];

@@ -93,6 +93,9 @@ impl Endpoints {
     fn from_data(connection: &Connection, mut connector: Connector) -> Result<Self, Failure> {
         let data = &data_dir(connection.data.as_deref());
         let Some(file) = ClusterFile::read(data)? else {
+            if let Some(failure) = crate::up::data_dir::refuse_regions(data) {
+                return Err(failure);
+            }
             let path = data.join(crate::cluster_file::NAME);
             return Err(Failure::usage(format!("no cluster: there is no {}", path.display())).hint(
                 "Start one with `driftkv up`, or name its nodes:\n\

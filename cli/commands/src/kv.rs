@@ -11,6 +11,7 @@ use driftkv_client::{Client, GetOptions, PutOptions};
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::{Intent, ReadMode};
 
+use crate::args::region::WaitFor;
 use crate::args::{DeleteArgs, DeleteIntent, GetArgs, KeyArgs, Output, PutArgs, PutIntent, WriteArgs};
 use crate::context::is_stdin;
 use crate::endpoints::Endpoints;
@@ -56,11 +57,12 @@ pub async fn put(args: &PutArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     }
     let key = Key::of(&args.key)?;
     let options = options(&args.key, &args.write, intent)?;
-    let (client, value) = (client(&args.key, endpoints)?, read_value(args)?);
+    let (client, value) = (writer(&args.key, &args.write.regions, endpoints)?, read_value(args)?);
     let client = args.ttl.map_or_else(|| client.clone(), |ttl| client.with_ttl(ttl));
     let put = client.put(&key.bucket, key.bytes.clone(), value, options.clone());
-    let reply =
-        unless_interrupted(put, &how_to_repeat(&options)).await?.map_err(|error| write_failure(&error, &options))?;
+    let reply = unless_interrupted(put, &how_to_repeat(&options))
+        .await?
+        .map_err(|error| with_regions(write_failure(&error, &options), &args.write.regions))?;
     show::put(&key, args.key.output, &reply, std::io::stdout().is_terminal())
 }
 
@@ -81,7 +83,7 @@ pub async fn delete(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Fail
     };
     let key = Key::of(&args.key)?;
     let options = options(&args.key, &args.write, intent)?;
-    let client = client(&args.key, endpoints)?;
+    let client = writer(&args.key, &args.write.regions, endpoints)?;
     let delete = client.delete(&key.bucket, key.bytes.clone(), options.clone());
     // The answer to a delete does not say whether there was a value, and a person who has misspelt the key should
     // hear of it.
@@ -90,7 +92,7 @@ pub async fn delete(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Fail
     let is_plain = intent == Intent::OverwriteAll && !options.is_retry && args.key.output == Output::Text;
     let was_missing = is_plain && other::has_value(&looker, &key, &look).await == Some(false);
     let reply = unless_interrupted(delete, &how_to_repeat(&options)).await?.map_err(|error| {
-        match write_failure(&error, &options) {
+        match with_regions(write_failure(&error, &options), &args.write.regions) {
             failure if error.message.contains("OVERWRITE_ALL") => failure
                 .and_hint(&format!("Without {}, the command deletes whatever is there.", program::context_flag())),
             failure => failure,
@@ -130,6 +132,20 @@ pub fn client(key: &KeyArgs, endpoints: &Endpoints) -> Result<Client, Failure> {
     // Printed before the request, because the trace of a failed request is worth the most.
     style::note(&style::Paint::stderr().dim(&format!("trace {trace}")));
     client.traced(&traceparent).map_err(|error| Failure::kv(&error))
+}
+
+/// The client for one write, which waits for the `regions`.
+pub fn writer(key: &KeyArgs, regions: &WaitFor, endpoints: &Endpoints) -> Result<Client, Failure> {
+    Ok(client(key, endpoints)?.waiting_for(&regions.wait_for))
+}
+
+/// Adds advice to the `failure` of a write that may have waited in vain for other `regions`.
+pub fn with_regions(failure: Failure, regions: &WaitFor) -> Failure {
+    if regions.wait_for.is_empty() || failure.exit != Exit::Unavailable {
+        return failure;
+    }
+    let (names, status) = (regions.wait_for.join(", "), program::command("region status"));
+    failure.and_hint(&format!("If the write was applied here, it still reaches {names} later. See `{status}`."))
 }
 
 fn options(key: &KeyArgs, write: &WriteArgs, intent: Intent) -> Result<PutOptions, Failure> {

@@ -30,8 +30,8 @@ use serde_json::{Value, json};
 use crate::args::{LayoutCommand, Output};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
-use crate::leader;
 use crate::style::{self, Paint, bytes, hex, one_line};
+use crate::{leader, region};
 
 /// Runs the command.
 pub async fn run<C: clap::Args>(command: &LayoutCommand<C>, endpoints: &Endpoints) -> Result<(), Failure> {
@@ -176,7 +176,7 @@ fn json(layout: &Layout) -> Value {
             "duty": duty(layout, member.incarnation),
         })
     };
-    json!({
+    let mut all = json!({
         "version": layout.version,
         "proposedAt": if layout.proposed_at_ms == 0 { Value::Null } else { time(layout.proposed_at_ms).into() },
         "clusterId": hex(&layout.cluster_id),
@@ -187,7 +187,11 @@ fn json(layout: &Layout) -> Value {
         "moveBytesPerSecond": layout.move_bytes_per_second,
         "copiesLeft": layout.slots_left,
         "moves": moves_json(layout),
-    })
+    });
+    if let Some((fields, regions)) = all.as_object_mut().zip(region::history::json(layout)) {
+        fields.insert("regions".to_owned(), regions);
+    }
+    all
 }
 
 /// The copies that move now, for programs. One that was lost comes from nobody.

@@ -35,6 +35,7 @@ pub mod lock;
 pub mod manual;
 pub mod maps;
 pub mod program;
+pub mod region;
 pub mod ring;
 #[cfg(feature = "secure")]
 mod secure;
@@ -76,6 +77,7 @@ pub async fn run(command: Command) -> Result<(), Failure> {
         Command::Damage(args) => damage::run(&args, &Endpoints::find(args.connection())?).await,
         Command::Dashboard { args, connection } => dashboard::run(&args, &connection).await,
         Command::Layout(command) => layout::run(&command, &Endpoints::find(command.connection())?).await,
+        Command::Region(command) => region::run(&command, &Endpoints::find(command.connection())?).await,
         Command::Backup(command) => backup::run(&command).await,
         Command::Restore(args) => backup::restore::run(&args).await,
         Command::Chaos(command) => chaos::run(&command).await,

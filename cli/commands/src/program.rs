@@ -47,7 +47,8 @@ pub fn credentials_flag() -> String {
     flags(&Connection { credentials: credentials().map(Path::to_owned), ..Connection::default() })
 }
 
-fn flags(connection: &Connection) -> String {
+/// The flags that give another command this `connection`, each after a space.
+pub fn flags(connection: &Connection) -> String {
     let Connection { endpoint, admin, data, admin_token_file, credentials } = connection;
     let mut flags = String::new();
     let mut add = |flag: &str, value: &[u8]| {

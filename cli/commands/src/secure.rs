@@ -8,6 +8,7 @@
 mod advice;
 pub mod found;
 pub mod nodes;
+pub mod regions;
 pub mod state;
 pub mod store;
 
@@ -16,7 +17,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use driftkv_admin::AdminEndpoint;
-use driftkv_operator::credentials::{KEYS_FILE, RedisEndpoint};
+use driftkv_operator::credentials::{KEYS_FILE, RedisEndpoint, Regions};
 use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX, parse_local_manifest};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
 use driftkv_proto::REDIS_PORT;
@@ -50,6 +51,7 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
     // Order: the first credentials are made before the lock, because a refusal must not leave a directory behind.
     let first = if store::is_used(out) { None } else { Some(first(args, &manifest, spec, &named).await?) };
     let _lock = lock(out)?;
+    let declared = manifest.spec.regions.as_slice();
     let (mut last, nodes) = match (store::load(out, &manifest.metadata.name, spec)?, first) {
         (None, Some(first)) => first,
         (stored, _) => {
@@ -66,7 +68,7 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
             check_mode(last.keys.mode(), spec.mode)?;
             let nodes = nodes::ask(&last, &named, manifest.spec.replicas).await?;
             if !is_replaced {
-                check_credentials(out, &last, spec, &nodes)?;
+                check_credentials(out, &last, spec, Regions { declared, in_layout: None }, &nodes)?;
             }
             (last, nodes)
         }
@@ -74,10 +76,12 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
     if let Some(address) = address {
         (last.host, last.port) = address;
     }
-    let state = last.next(spec, &nodes, state::now())?;
+    let in_layout = nodes::regions(&last, declared, &named).await;
+    let state = last.next(spec, Regions { declared, in_layout: in_layout.as_ref() }, &nodes, state::now())?;
     let unfinished = |failure: Failure| failure.hint("Copy nothing yet. The same command finishes this step.");
     let redis = RedisEndpoint { port: REDIS_PORT, databases: manifest.spec.databases() };
-    let changed = store::save(out, &state, spec, redis).map_err(unfinished)?;
+    let mut changed = store::save(out, &state, spec, redis).map_err(unfinished)?;
+    changed.extend(regions::save(out, &state, manifest.spec.region.as_deref()).map_err(unfinished)?);
     note_external(spec);
     style::print_text(&advice::Run { out, spec, state: &state, nodes: &nodes, changed: &changed }.text())
 }
@@ -134,10 +138,16 @@ fn kept_admin_token(file: &Path) -> Result<String, Failure> {
 
 /// Refuses to change the CA or the tokens of a directory whose credentials no node knows. The nodes may be those of
 /// another cluster, or the directory an old copy. A certificate that has ended is still renewed.
-fn check_credentials(out: &Path, last: &State, spec: &SecuritySpec, nodes: &[Node]) -> Result<(), Failure> {
+fn check_credentials(
+    out: &Path,
+    last: &State,
+    spec: &SecuritySpec,
+    regions: Regions<'_>,
+    nodes: &[Node],
+) -> Result<(), Failure> {
     let is_foreign = nodes.iter().any(|node| matches!(node.found, Found::OtherCredentials | Found::OtherToken))
         && !nodes.iter().any(|node| matches!(node.found, Found::Credentials { .. }));
-    let (before, after) = (last.keys.node_files(), last.next(spec, nodes, state::now())?.keys.node_files());
+    let (before, after) = (last.keys.node_files(), last.next(spec, regions, nodes, state::now())?.keys.node_files());
     if !is_foreign || [CA, ACCESS].into_iter().all(|name| before.get(name) == after.get(name)) {
         return Ok(());
     }
@@ -169,7 +179,7 @@ fn check_ours(out: &Path) -> Result<(), Failure> {
             "`driftkv up` keeps its credentials itself, and follows `security` in its manifest. Nothing was changed.",
         ));
     }
-    let ours = [KEYS_FILE, store::STEP, store::NODE, store::ADMIN, store::USERS];
+    let ours = [KEYS_FILE, store::STEP, store::NODE, store::ADMIN, store::USERS, regions::REGIONS];
     let is_used = store::is_used(out);
     // A new volume has lost+found, and a run that was killed may have left a draft.
     let is_foreign = |name: &str| {

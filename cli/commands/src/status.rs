@@ -16,8 +16,8 @@ use crate::args::{Output, StatusArgs};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::layout::{named, progress};
-use crate::leader;
 use crate::style::{self, Paint, bytes, count, hex, one_line};
+use crate::{leader, region};
 
 mod divergence;
 mod limits;
@@ -124,6 +124,9 @@ impl Seen {
         for line in self.layout.iter().flat_map(|layout| members::remarks(layout, &known(&self.answers))) {
             out += &format!("{}\n", wrapped(&line, width));
         }
+        for line in self.layout.iter().flat_map(|layout| region::status::lines(layout, &known(&self.answers))) {
+            out += &format!("{}\n", wrapped(&line, width));
+        }
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         let security = Summary::of(&known(&self.answers)).remarks(now_ms);
         let limits = [limits::clients, limits::quotas].into_iter().flat_map(|lines| lines(&known(&self.answers)));
@@ -158,10 +161,15 @@ impl Seen {
         let differing =
             self.layout.iter().flat_map(|layout| members::different_settings(layout, &known(&self.answers)));
         let differing: Vec<&str> = differing.map(|(flag, _)| flag).collect();
-        json!({
+        let mut all = json!({
             "nodes": nodes, "divergence": divergence, "moves": moves, "differentSettings": differing,
             "security": Summary::of(&known(&self.answers)).json(),
-        })
+        });
+        if let Some((fields, layout)) = all.as_object_mut().zip(self.layout.as_ref().filter(|it| it.regions.is_some()))
+        {
+            fields.insert("regions".to_owned(), region::status::regions_json(layout, &known(&self.answers)));
+        }
+        all
     }
 }
 

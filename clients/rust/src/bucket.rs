@@ -51,6 +51,7 @@ pub struct Bucket {
     mode: ReadMode,
     timeout: Duration,
     ttl: Option<Ttl>,
+    wait_for: Arc<[String]>,
     traceparent: Option<Arc<str>>,
     /// It is set while the handle works on one key of a batch, whose requests travel in Sessions.
     batch: Option<Arc<Turn>>,
@@ -59,7 +60,18 @@ pub struct Bucket {
 impl Bucket {
     pub(crate) fn new(nodes: Arc<Nodes>, name: &str, timeout: Duration) -> Self {
         let (name, mode) = (name.into(), ReadMode::Eventual);
-        Self { nodes, name, r: 0, w: 0, mode, timeout, ttl: None, traceparent: None, batch: None }
+        Self {
+            nodes,
+            name,
+            r: 0,
+            w: 0,
+            mode,
+            timeout,
+            ttl: None,
+            wait_for: Arc::default(),
+            traceparent: None,
+            batch: None,
+        }
     }
 
     /// The name of the bucket.
@@ -90,6 +102,12 @@ impl Bucket {
     /// Lets the values and fields that it writes, and the counters that it begins, live this long.
     pub fn with_ttl(&self, ttl: impl Into<Ttl>) -> Self {
         Self { ttl: Some(ttl.into()), ..self.clone() }
+    }
+
+    /// Lets a write return only when these other regions have it too. They must share the bucket. A write whose time
+    /// runs out fails with `maybe_applied`, and still reaches them later.
+    pub fn with_wait_for(&self, regions: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { wait_for: regions.into_iter().map(Into::into).collect(), ..self.clone() }
     }
 
     /// Makes its requests part of this span (W3C `traceparent`).

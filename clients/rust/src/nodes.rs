@@ -70,6 +70,8 @@ pub(crate) struct RequestInfo {
     /// `None` if any node will do.
     pub(crate) destination: Option<Destination>,
     pub(crate) is_write: bool,
+    /// Whether it is a write that waits for other regions.
+    pub(crate) waits_for_regions: bool,
     /// The size of what a write stores.
     pub(crate) payload_bytes: usize,
     pub(crate) timeout: Duration,
@@ -80,7 +82,7 @@ pub(crate) struct RequestInfo {
 impl RequestInfo {
     /// A single read that any node can answer.
     pub(crate) fn of_any_node(timeout: Duration) -> Self {
-        Self { destination: None, is_write: false, payload_bytes: 0, timeout, batch: None }
+        Self { destination: None, is_write: false, waits_for_regions: false, payload_bytes: 0, timeout, batch: None }
     }
 }
 
@@ -128,7 +130,10 @@ impl Nodes {
                 }
                 Err(error) => error,
             };
-            self.note_failure(node, Blame::of(&error, time, began.elapsed(), self.fair_time));
+            // A node that has waited in vain for another region may be perfectly well.
+            if !(info.waits_for_regions && error.code == crate::v1::ErrorCode::DeadlineExceeded) {
+                self.note_failure(node, Blame::of(&error, time, began.elapsed(), self.fair_time));
+            }
             if let Some(turn) = &info.batch {
                 turn.note_failure(&error);
                 attempts.extend(turn.progress().saturating_duration_since(began));

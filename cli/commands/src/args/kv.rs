@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Args as ClapArgs, ValueEnum};
 use driftkv_proto::v1::ReadMode;
 
+use super::region::WaitFor;
 use super::{Output, parse_time};
 
 /// The flags of every command that is about one key.
@@ -65,6 +66,8 @@ pub struct WriteArgs {
     /// applied again
     #[arg(long, value_name = "HEX")]
     pub request_id: Option<String>,
+    #[command(flatten)]
+    pub regions: WaitFor,
 }
 
 #[derive(Debug, ClapArgs)]

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args as ClapArgs, Subcommand};
 
 use super::kv::parse_ttl;
+use super::region::WaitFor;
 use super::{GetArgs, KeyArgs};
 
 #[derive(Debug, Subcommand)]
@@ -197,6 +198,8 @@ pub struct UpdateArgs {
     /// Repeat the update with this id, which a failed command printed. It then takes effect only once
     #[arg(long, value_name = "HEX")]
     pub request_id: Option<String>,
+    #[command(flatten)]
+    pub regions: WaitFor,
 }
 
 #[derive(Debug, ClapArgs)]

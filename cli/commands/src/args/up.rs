@@ -2,16 +2,20 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args as ClapArgs;
 
+use super::parse_time_or_zero;
+
 /// The flags that make no sense for a throwaway node. The flags that require `--single` name them too, because
 /// clap does not ask for a required flag that would conflict.
-const NOT_SINGLE: [&str; 6] = ["data", "base_port", "dashboard_port", "dry_run", "restore", "accept_loss"];
+const NOT_SINGLE: [&str; 7] =
+    ["region_delay", "data", "base_port", "dashboard_port", "dry_run", "restore", "accept_loss"];
 
-#[derive(Debug, ClapArgs)]
+#[derive(Clone, Debug, ClapArgs)]
 pub struct UpArgs {
-    /// The manifest, which describes one KVCluster [default: five nodes that obey faults]
+    /// The manifest, which describes one KVCluster, or one for each region [default: five nodes that obey faults]
     #[arg(short, long, value_name = "FILE")]
     pub file: Option<PathBuf>,
     /// Directory for the nodes' data and logs, created if absent [default: .driftkv]
@@ -28,6 +32,9 @@ pub struct UpArgs {
     /// Serve no dashboard
     #[arg(long, conflicts_with = "dashboard_port")]
     pub no_dashboard: bool,
+    /// Hold back all that the nodes send to other regions for this long, such as 80ms
+    #[arg(long, value_name = "TIME", value_parser = parse_time_or_zero)]
+    pub region_delay: Option<Duration>,
     /// Say which nodes would join or leave, what would move and how long that would take. Start nothing
     #[arg(long)]
     pub dry_run: bool,

@@ -10,9 +10,10 @@ use driftkv_admin::AdminEndpoint;
 use driftkv_dashboard::{Cluster, Endpoint, Line, Settings, Trouble, Work};
 use driftkv_proto::faults::Experiment;
 
-use super::{PLAN, apply_line, pairs, trouble};
+use super::{PLAN, pairs, trouble};
+use crate::args::Connection;
 use crate::cluster_file::ClusterFile;
-use crate::endpoints::Endpoints;
+use crate::endpoints::{Endpoints, data_dir};
 use crate::error::Failure;
 use crate::lock;
 use crate::style::shell;
@@ -21,12 +22,19 @@ use crate::{chaos, program};
 /// The nodes that flags, the environment or a data directory name.
 pub struct Direct {
     endpoints: Mutex<Endpoints>,
+    /// How the commands on the page name the cluster, if this process may serve the pages of several.
+    connection: Option<Connection>,
 }
 
 impl Direct {
     /// The cluster at `endpoints`.
     pub fn new(endpoints: Endpoints) -> Direct {
-        Direct { endpoints: Mutex::new(endpoints) }
+        Direct { endpoints: Mutex::new(endpoints), connection: None }
+    }
+
+    /// The same cluster, whose commands have the flags of `connection`. These name its data directory.
+    pub fn named_by(self, connection: Connection) -> Direct {
+        Direct { connection: Some(connection), ..self }
     }
 
     /// The settings of its dashboard on `port`.
@@ -34,6 +42,18 @@ impl Direct {
         let Endpoints { connector, file, .. } = self.last();
         let quorums = file.map(|file| [file.read_quorum, file.write_quorum]);
         Settings { name, port, others: Some(connector), quorums, context_flag: program::context_flag() }
+    }
+
+    fn line(&self, words: &str) -> String {
+        let own = self.connection.as_ref().map(|connection| format!("driftkv {words}{}", program::flags(connection)));
+        own.unwrap_or_else(|| program::command(words))
+    }
+
+    /// The flag that gives another command the same credentials, after a space. It is empty if there are none.
+    fn credentials_flag(&self) -> String {
+        let Some(own) = &self.connection else { return program::credentials_flag() };
+        let credentials = self.last().file.and_then(|file| Some(data_dir(own.data.as_deref()).join(file.credentials?)));
+        program::flags(&Connection { credentials, ..Connection::default() })
     }
 
     fn last(&self) -> Endpoints {
@@ -89,11 +109,11 @@ impl Cluster for Direct {
     fn command(&self, line: Line<'_>) -> String {
         match line {
             Line::Request(words, Endpoint { client: Some(address), .. }) => {
-                format!("driftkv {words} --endpoint {}{}", shell(address), program::credentials_flag())
+                format!("driftkv {words} --endpoint {}{}", shell(address), self.credentials_flag())
             }
-            Line::Cluster(words) | Line::Request(words, _) => program::command(words),
-            Line::Apply(plan) => apply_line(plan),
-            Line::Load(flags) => program::command(&format!("lab load {flags}")),
+            Line::Cluster(words) | Line::Request(words, _) => self.line(words),
+            Line::Apply(plan) => format!("echo {} | {}", shell(plan), self.line("chaos apply -f -")),
+            Line::Load(flags) => self.line(&format!("lab load {flags}")),
         }
     }
 }

@@ -9,6 +9,7 @@ use super::preview::copies;
 use super::progress::is_settled;
 use super::{duty, leader_of, named, time};
 use crate::error::Failure;
+use crate::region;
 use crate::style::{bytes, count, one_line};
 
 /// All versions that the nodes remember, the oldest one first. A node that was away may lack some.
@@ -58,7 +59,7 @@ pub fn text(layouts: &[Layout]) -> String {
         let skipped = after.version.saturating_sub(before.version + 1);
         // Only a bootstrap and a restore have no time.
         let changes = if after.proposed_at_ms == 0 {
-            vec![format!("restored with {}", members(after))]
+            [vec![format!("restored with {}", members(after))], region::history::changes(before, after)].concat()
         } else if skipped > 0 && is_settled(before) {
             vec![format!("{} before this one are forgotten", count(skipped, "version"))]
         } else {
@@ -109,6 +110,7 @@ fn changes(before: &Layout, after: &Layout) -> Vec<String> {
         changed.push(format!("limit: {old}/s -> {new}/s"));
     }
     changed.sort_unstable();
+    changed.extend(region::history::changes(before, after));
     if after.slots_left > 0 {
         changed.push(format!("{} to move", copies(after.slots_left.into())));
     } else if before.slots_left > 0 {

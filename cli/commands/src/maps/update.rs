@@ -50,7 +50,7 @@ pub async fn run(
 ) -> Result<(), Failure> {
     let (key, options) =
         (Key::of(&args.key)?, kv::write_options(&args.key, args.r, args.w, args.request_id.as_deref())?);
-    let client = kv::client(&args.key, endpoints)?;
+    let client = kv::writer(&args.key, &args.regions, endpoints)?;
     let client = ttl.map_or_else(|| client.clone(), |ttl| client.with_ttl(ttl));
     let in_vain = match &purpose {
         Purpose::Delete(part) if !options.is_retry => in_vain(&endpoints.connect()?, &key, part, &options).await,
@@ -67,7 +67,7 @@ pub async fn run(
     }
     let update = client.update_map(&key.bucket, key.bytes.clone(), changes, options);
     let reply = kv::unless_interrupted(update, &advice).await?.map_err(|error| match super::failure(&error) {
-        failure if error.maybe_applied => failure.and_hint(&advice),
+        failure if error.maybe_applied => kv::with_regions(failure.and_hint(&advice), &args.regions),
         failure => failure,
     })?;
     report(&key, args.key.output, &purpose, &reply, in_vain)

@@ -6,6 +6,7 @@ use std::path::Path;
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
 
 use super::found::{Found, Node};
+use super::regions::REGIONS;
 use super::state::{Rotation, State};
 use super::store::{ACCEPTED, ADMIN, NODE, USERS};
 use crate::style::{date, one_line, shell};
@@ -147,6 +148,7 @@ impl Run<'_> {
             Some(Rotation::Switched(_)) => " Then the old admin token is withdrawn.",
             _ if keys.is_replacing_ca() => " Then the old CA is dropped.",
             _ if keys.user_files("", 0).len() < self.spec.users.len() => " Then new users get their folders.",
+            _ if keys.region_files().len() < keys.regions().count() => " Then new regions get their folders.",
             _ => "",
         }
     }
@@ -154,6 +156,10 @@ impl Run<'_> {
     fn to_hand_out(&self) -> Vec<String> {
         let step = |folder: &String| match folder.strip_prefix(USERS) {
             Some(_) => Some(format!("Give {} to the applications of that user.", self.path(folder))),
+            None if folder.starts_with(REGIONS) => Some(format!(
+                "Copy the files in {} into the folder `{NODE}` of that region, and so to each of its machines.",
+                self.path(folder)
+            )),
             None => (folder == ADMIN)
                 .then(|| format!("Give {} to whoever runs commands, for --credentials.", self.path(ADMIN))),
         };

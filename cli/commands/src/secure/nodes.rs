@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use driftkv_admin::{self as admin, AdminEndpoint, Answer};
 use driftkv_client::{Connector, Credentials};
+use driftkv_operator::spec::RegionSpec;
 use driftkv_proto::v1::StatusReply;
 
 use super::found::{Found, Node};
@@ -32,6 +33,13 @@ pub async fn ask(state: &State, named: &[AdminEndpoint], replicas: u32) -> Resul
         Node { name: at.name.clone(), found: found(answer, state.other_token().cloned().zip(accepts)) }
     };
     Ok(answers.iter().map(node).chain(unnamed(&answers, replicas)).collect())
+}
+
+/// The names of the regions in the layout. It is asked for only if some token is for a region that is not `declared`.
+pub async fn regions(state: &State, declared: &[RegionSpec], named: &[AdminEndpoint]) -> Option<BTreeSet<String>> {
+    state.keys.regions().find(|name| declared.iter().all(|region| region.name != *name))?;
+    let layout = admin::layout(&through(&connector(state, &state.admin_token).ok()?, named)).await.ok()?;
+    Some(layout.regions.into_iter().flat_map(|own| own.regions).map(|region| region.name).collect())
 }
 
 fn connector(state: &State, token: &str) -> Result<Connector, Failure> {

@@ -6,7 +6,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use driftkv_operator::credentials::{ClusterCredentials, CredentialsError, secret};
+use driftkv_operator::credentials::{ClusterCredentials, CredentialsError, Regions, secret};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +67,7 @@ impl State {
     }
 
     /// The state that follows. It is equal to this one if there is nothing to do yet.
-    pub fn next(&self, spec: &SecuritySpec, nodes: &[Node], now: u64) -> Result<State, Failure> {
+    pub fn next(&self, spec: &SecuritySpec, regions: Regions<'_>, nodes: &[Node], now: u64) -> Result<State, Failure> {
         let mut spec = spec.clone();
         // Applications must be able to fetch their tokens before the nodes demand them.
         let has_no_user = self.keys.user_files("", 0).is_empty() && !spec.users.is_empty();
@@ -76,7 +76,8 @@ impl State {
         }
         let reports: Vec<_> = nodes.iter().map(|node| node.report(spec.mode)).collect();
         let hosts = std::slice::from_ref(&self.host);
-        let keys = ClusterCredentials::next(Some(&self.keys), &spec, hosts, now, &reports).map_err(failure)?;
+        let keys = ClusterCredentials::next_with_regions(Some(&self.keys), &spec, regions, hosts, now, &reports)
+            .map_err(failure)?;
         let have_credentials =
             nodes.iter().all(|node| matches!(node.found, Found::Credentials { .. } | Found::Stopped));
         let may_be_open = match keys.mode() {
@@ -175,7 +176,8 @@ mod tests {
         let first = State::first("t", &spec(SecurityMode::Optional), &[node(Found::Unsecured)]).unwrap();
         let (mut state, mut has) = (first.clone(), first.clone());
         for turn in 0..20 {
-            let next = state.next(&spec(SecurityMode::Required), &[using(&has, &state)], now()).unwrap();
+            let next =
+                state.next(&spec(SecurityMode::Required), Default::default(), &[using(&has, &state)], now()).unwrap();
             assert!(next.keys.mode() == SecurityMode::Optional || !state.keys.user_files("", 0).is_empty());
             state = next;
             if turn % 4 == 3 {
@@ -192,7 +194,7 @@ mod tests {
         for mode in [SecurityMode::Required, SecurityMode::Disabled] {
             for found in [Found::Unknown(String::new()), Found::OtherCredentials] {
                 let nodes = [using(&optional, &optional), node(found)];
-                assert!(optional.next(&spec(mode), &nodes, now()).unwrap() == optional, "{mode:?}");
+                assert!(optional.next(&spec(mode), Default::default(), &nodes, now()).unwrap() == optional, "{mode:?}");
             }
         }
     }
@@ -201,7 +203,7 @@ mod tests {
     fn the_certificate_is_renewed_although_no_node_answers() {
         let (spec, silent) = (spec(SecurityMode::Required), [node(Found::Unknown(String::new()))]);
         let first = State::first("t", &spec, &[]).unwrap();
-        let later = first.next(&spec, &silent, now() + 400 * 86_400).unwrap();
+        let later = first.next(&spec, Default::default(), &silent, now() + 400 * 86_400).unwrap();
         assert!(later.keys.certificate_ends_at() > now() + 700 * 86_400);
         assert_eq!(later.keys.ca_pem(), first.keys.ca_pem());
     }

@@ -150,7 +150,7 @@ pub fn make(path: &Path) -> Result<(), Failure> {
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(|error| Failure::io(path, &error))
 }
 
-fn write_folder(folder: &Path, files: &Files) -> Result<bool, Failure> {
+pub(super) fn write_folder(folder: &Path, files: &Files) -> Result<bool, Failure> {
     make(folder)?;
     keep_private(folder);
     let mut has_changed = false;
@@ -183,7 +183,7 @@ fn keep_private(path: &Path) {
 }
 
 /// Returns whether there was such a file.
-fn remove(path: &Path) -> Result<bool, Failure> {
+pub(super) fn remove(path: &Path) -> Result<bool, Failure> {
     match fs::remove_file(path) {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),

@@ -46,7 +46,8 @@ pub async fn run(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Failure
         return preview(pages, choice, args).await;
     }
     let mut totals = Totals::default();
-    if let Err(failure) = delete_all(pages, &endpoints.connect()?, args, &mut totals).await {
+    let client = endpoints.connect()?.waiting_for(&args.write.regions.wait_for);
+    if let Err(failure) = delete_all(pages, &client, args, &mut totals).await {
         return Err(failure.and_hint(&format!("{}. {REPEAT}", totals.describe())));
     }
     match args.key.output {

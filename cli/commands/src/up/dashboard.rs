@@ -18,12 +18,14 @@ pub async fn beside(args: &UpArgs, plan: &Plan) -> (Option<Served>, String) {
     if args.no_dashboard {
         return (None, String::new());
     }
-    program::reach(&Connection { data: args.data.clone(), ..Connection::default() });
+    let connection = Connection { data: args.data.clone(), ..Connection::default() };
+    program::reach(&connection);
     let file = plan.cluster_file();
     if let Some(folder) = &file.credentials {
         program::use_credentials(&data_dir(args.data.as_deref()).join(folder));
     }
-    let direct = Arc::new(Direct::new(Endpoints::of_file(plan.data(), file, plan.connector.clone())));
+    let direct =
+        Arc::new(Direct::new(Endpoints::of_file(plan.data(), file, plan.connector.clone())).named_by(connection));
     let start = |port| Served::start(direct.settings(plan.name.clone(), port), direct.clone());
     let port = args.dashboard_port.unwrap_or(plan.base_port().saturating_add(PORT_AFTER_BASE));
     let (served, remark) = match start(port).await {

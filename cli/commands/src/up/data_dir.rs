@@ -6,9 +6,10 @@ use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use crate::cluster_file::{self, node_data};
+use crate::cluster_file::{self, ClusterFile, node_data};
 use crate::error::Failure;
 use crate::lock;
+use crate::style::shell;
 
 /// Other accounts may not read the values and the logs.
 const MODE: u32 = 0o750;
@@ -65,12 +66,34 @@ impl DataDir {
 pub fn check_ours(path: &Path) -> Result<(), Failure> {
     let is_ours = [lock::NAME, cluster_file::NAME].iter().any(|name| path.join(name).exists());
     if !is_ours && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
+        if let Some(failure) = refuse_regions(path) {
+            return Err(failure.and_hint("`driftkv up -f` starts all of them, from the file with their manifests."));
+        }
         let message = format!("{}: this directory holds other things than a cluster", path.display());
         return Err(
             Failure::usage(message).hint("Give --data a directory that is empty or absent. Nothing was started.")
         );
     }
     Ok(())
+}
+
+/// The sorted names of the regions that have their folders in the directory `data`.
+pub fn regions_in(data: &Path) -> Vec<String> {
+    let names = fs::read_dir(data).into_iter().flatten().flatten().filter_map(|it| it.file_name().into_string().ok());
+    let is_region = |name: &String| {
+        ClusterFile::read(&data.join(name)).ok().flatten().is_some_and(|file| file.region.as_ref() == Some(name))
+    };
+    let mut names: Vec<String> = names.filter(is_region).collect();
+    names.sort_unstable();
+    names
+}
+
+/// What to say if `data` was taken for the directory of one cluster, but has those of regions.
+pub fn refuse_regions(data: &Path) -> Option<Failure> {
+    let names = regions_in(data);
+    let example = shell(data.join(names.first()?).as_os_str().as_encoded_bytes());
+    let message = format!("{} holds a folder for each region: {}", data.display(), names.join(", "));
+    Some(Failure::usage(message).hint(format!("Name one of them, as in --data {example}.")))
 }
 
 /// The sorted names of the nodes that have run in the directory `data`.

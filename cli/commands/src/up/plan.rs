@@ -12,6 +12,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use driftkv_admin::AdminEndpoint;
 use driftkv_admin::settle::{Candidate, Fixed};
@@ -177,6 +178,13 @@ impl Plan {
         self.nodes.iter_mut().for_each(|node| node.connector = connector.clone());
     }
 
+    /// Has the nodes hold back all that they send to other regions. Order: this comes before they start.
+    pub fn delay_regions(&mut self, delay: Duration) {
+        for node in self.nodes.iter_mut().filter(|_| !delay.is_zero()) {
+            node.arguments.extend(["--region-delay".into(), format!("{}ms", delay.as_millis()).into()]);
+        }
+    }
+
     /// The nodes of the manifest.
     pub fn wanted(&self) -> &[NodePlan] {
         self.nodes.get(..self.spec.replicas as usize).unwrap_or(&self.nodes)
@@ -259,6 +267,7 @@ impl Plan {
             read_quorum,
             write_quorum,
             credentials: self.connector.credentials().map(|_| ADMIN.to_owned()),
+            region: self.spec.region.clone(),
             nodes: self.nodes.iter().map(entry).collect(),
         }
     }

@@ -2,7 +2,7 @@
 //! credentials.
 //! Invariant: such a build never runs a cluster unsecured that should be secured.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use driftkv_client::Connector;
 use driftkv_operator::spec::SecurityMode;
@@ -18,6 +18,11 @@ impl Security {
     pub fn prepare(plan: &Plan) -> Result<Security, Failure> {
         let wants_credentials = plan.spec.security.as_ref().is_some_and(|spec| spec.mode != SecurityMode::Disabled);
         if wants_credentials || plan.has_secured_node() { Err(unable()) } else { Ok(Security) }
+    }
+
+    /// Takes no tokens from other regions.
+    pub fn beside(self, _: &[(String, PathBuf)]) -> Security {
+        self
     }
 
     /// Has the nodes of `plan` reached without TLS.

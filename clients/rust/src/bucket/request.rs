@@ -139,12 +139,13 @@ impl Bucket {
 
     pub(super) fn reading(&self, destination: Destination) -> RequestInfo {
         let destination = Some(destination.as_eventual_read(self.mode == ReadMode::Eventual));
-        RequestInfo { destination, is_write: false, payload_bytes: 0, timeout: self.timeout, batch: self.batch.clone() }
+        RequestInfo { destination, batch: self.batch.clone(), ..RequestInfo::of_any_node(self.timeout) }
     }
 
     fn writing(&self, destination: Destination, payload_bytes: usize) -> RequestInfo {
         let (destination, batch) = (Some(destination), self.batch.clone());
-        RequestInfo { destination, is_write: true, payload_bytes, timeout: self.timeout, batch }
+        let waits_for_regions = !self.wait_for.is_empty();
+        RequestInfo { destination, is_write: true, waits_for_regions, payload_bytes, timeout: self.timeout, batch }
     }
 
     fn get_options(&self, attempt: &Attempt) -> GetOptions {
@@ -159,15 +160,16 @@ impl Bucket {
     fn client(&self, attempt: &Attempt) -> Result<Client, KvError> {
         let client = attempt.connection.client();
         let client = self.plain_ttl().map_or_else(|| client.clone(), |ttl| client.with_ttl(ttl));
+        let client = if self.wait_for.is_empty() { client } else { client.waiting_for(self.wait_for.iter()) };
         match &self.traceparent {
             Some(traceparent) => client.traced(traceparent),
             None => Ok(client),
         }
     }
 
-    /// The Session that carries the attempt, if it belongs to a batch.
+    /// The Session that carries the attempt, if it belongs to a batch. A `Session` cannot wait for regions.
     async fn session(&self, attempt: &Attempt) -> Result<Option<Session>, KvError> {
-        if self.batch.is_none() {
+        if self.batch.is_none() || !self.wait_for.is_empty() {
             return Ok(None);
         }
         let mut session = attempt.connection.session().await?;

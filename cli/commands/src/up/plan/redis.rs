@@ -8,7 +8,7 @@ use crate::cluster_file::ADMIN;
 
 impl Plan {
     /// The line with the addresses for Redis clients, if the manifest has databases.
-    pub(super) fn redis_addresses(&self) -> Option<String> {
+    pub fn redis_addresses(&self) -> Option<String> {
         let addresses: Option<Vec<String>> = self.wanted().iter().map(NodePlan::redis).collect();
         Some(format!("Redis API: {}\n", addresses?.join(", ")))
     }

@@ -1,0 +1,212 @@
+//! Makes the regions in the layout those of the manifest, while the nodes of `up` serve.
+//!
+//! Invariants:
+//! - A region that still answers is given up only after both backlogs have drained.
+//! - A region that was removed, or that a restore has given up, is declared again only by an entry whose `gone` names
+//!   it. So neither an old manifest nor a restored copy calls the regions of production.
+//!
+//! Not here: several regions in one `up` (`several`), and their tokens (`secured`).
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use driftkv_admin::regions::{self, Arrival, Declaration, GiveUp, State};
+use driftkv_admin::view::View;
+use driftkv_operator::spec::RegionSpec;
+use driftkv_proto::v1::{EditLayoutRequest, Layout, Region};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::plan::Plan;
+use super::say;
+use crate::error::{Exit, Failure};
+use crate::layout::progress::{POLL, Ticker};
+use crate::region::{self, status};
+use crate::style::{self, hex};
+
+/// How long to wait after an order has failed for another reason than a change that came first.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The nodes may need so long to reach each other after their start, which is not worth a line.
+const QUIET: Duration = Duration::from_secs(2);
+
+/// What is left of an order after one turn.
+enum Turn {
+    /// The layout follows the manifest, except for what these lines say.
+    Done(String),
+    /// This line says what it waits for.
+    Wait(String),
+}
+
+/// The drains of the regions that the manifest gives up.
+struct Drains {
+    began: Instant,
+    each: Vec<(RegionSpec, Arrival)>,
+}
+
+/// Orders the regions of the manifest, and tries again until that is done. Returns what it has left out, in lines.
+/// A manifest without `region` asks no node.
+pub async fn order(plan: &Plan) -> String {
+    let Some(declared) = plan.spec.declaration() else { return String::new() };
+    let (mut drains, mut ticker) = (Drains::new(plan), Ticker::default());
+    loop {
+        let (line, pause) = match turn(plan, &declared, &mut drains).await {
+            Ok(Turn::Done(remarks)) => return style::lines(&remarks),
+            Ok(Turn::Wait(line)) => (line, POLL),
+            Err(failure) if failure.exit == Exit::Conflict => ("the layout is changing".to_owned(), POLL),
+            Err(failure) => (failure.message, PAUSE),
+        };
+        if drains.began.elapsed() >= QUIET && ticker.admits(&line) {
+            say(&style::lines(&format!("the regions of {} wait: {line}\n", plan.name)));
+        }
+        sleep(pause).await;
+    }
+}
+
+/// Gives each of the `plans` the addresses of the others, for the regions that its manifest names.
+pub fn introduce(plans: &mut [Plan]) {
+    let address = |plan: &Plan| Some((plan.spec.region.clone()?, plan.nodes.first()?.client()));
+    let addresses: Vec<(String, String)> = plans.iter().filter_map(address).collect();
+    for entry in plans.iter_mut().flat_map(|plan| &mut plan.spec.regions) {
+        if let Some((_, address)) = addresses.iter().find(|(name, _)| *name == entry.name) {
+            entry.address.clone_from(address);
+        }
+    }
+}
+
+/// Links unsecured regions that serve already, and waits until each finds all others current. The addresses in their
+/// manifests do not matter.
+///
+/// Errors: that has not happened within `limit`.
+pub async fn link(plans: &[Plan], limit: Duration) -> Result<(), Failure> {
+    let mut plans = plans.to_vec();
+    introduce(&mut plans);
+    let mut open = String::new();
+    let work = async {
+        while let Some(line) = next_obstacle(&plans).await {
+            open = line;
+            sleep(POLL).await;
+        }
+    };
+    let outcome = timeout(limit, work).await;
+    outcome.map_err(|_| Failure::unavailable(format!("the regions are not linked after {} s: {open}", limit.as_secs())))
+}
+
+/// Takes a turn in each region. Returns what keeps one of them from being current.
+async fn next_obstacle(plans: &[Plan]) -> Option<String> {
+    let mut obstacle = None;
+    for plan in plans {
+        let Some(declared) = plan.spec.declaration() else { continue };
+        let line = match turn(plan, &declared, &mut Drains::new(plan)).await {
+            Ok(Turn::Done(_)) => match View::look(&plan.admin_endpoints()).await {
+                Ok(view) => not_current(&view, &declared),
+                Err(error) => Some(error.to_string()),
+            },
+            Ok(Turn::Wait(line)) => Some(line),
+            Err(failure) => Some(failure.message),
+        };
+        obstacle = obstacle.or(line.map(|line| format!("at {}, {line}", plan.name)));
+    }
+    obstacle
+}
+
+fn not_current(view: &View, declared: &Declaration) -> Option<String> {
+    let summaries = region::summaries(view);
+    declared.addresses.keys().find_map(|name| match summaries.iter().find(|summary| summary.name == *name) {
+        Some(summary) if summary.state != State::Current => Some(status::sentence(summary)),
+        Some(_) if regions::buckets_with(&view.layout, name).iter().all(|(_, is_linked)| *is_linked) => None,
+        _ => Some(format!("not all buckets are linked with {name}")),
+    })
+}
+
+async fn turn(plan: &Plan, declared: &Declaration, drains: &mut Drains) -> Result<Turn, Failure> {
+    let asked_at = drains.began.elapsed();
+    let view = View::look(&plan.admin_endpoints()).await?;
+    if let Some(remark) = refuse_new_name(declared, &view.layout) {
+        return Ok(Turn::Done(remark));
+    }
+    let (declared, remarks) = without_gone(plan, declared, &view.layout);
+    let regions_gone = match drains.look(&view, asked_at) {
+        Ok(ids) => ids,
+        // Order: the drain comes first, because the entry may have the address of the successor already.
+        Err(line) => return Ok(Turn::Wait(line)),
+    };
+    if !regions_gone.is_empty() || regions::needs_order(&declared, &view.layout) {
+        let regions = Some(regions::to_wire(&declared));
+        let request = EditLayoutRequest { regions, regions_gone: regions_gone.clone(), ..EditLayoutRequest::default() };
+        region::propose(&view, request).await?;
+    }
+    let given_up = regions_gone.iter().filter_map(|id| regions::with_id(&view.layout, id));
+    let given_up =
+        given_up.map(|gone| format!("region {}, cluster {}, is given up\n", gone.name, hex(&gone.cluster_id)));
+    Ok(Turn::Done(given_up.collect::<String>() + &remarks))
+}
+
+/// What to say if the manifest renames a region that others know.
+fn refuse_new_name(declared: &Declaration, layout: &Layout) -> Option<String> {
+    let held = layout.regions.as_ref().filter(|held| held.name != declared.name)?;
+    held.regions.iter().any(|region| !region.cluster_id.is_empty()).then(|| {
+        format!(
+            "warning: this is the region {}, and the manifest calls it {}. Its regions stay as they are\n",
+            held.name, declared.name
+        )
+    })
+}
+
+/// The declaration without what old entries say about clusters that are gone, and a line for each entry in doubt.
+fn without_gone(plan: &Plan, declared: &Declaration, layout: &Layout) -> (Declaration, String) {
+    let (mut declared, mut remarks) = (declared.clone(), String::new());
+    for entry in &plan.spec.regions {
+        let (name, held) = (&entry.name, regions::named(layout, &entry.name));
+        let former = || layout.regions_gone.iter().filter(|gone| gone.name == *name);
+        let is_named = |region: &Region| entry.gone_id().is_some_and(|id| id == *region.cluster_id);
+        if former().chain(held).any(is_named) {
+            continue;
+        }
+        if let Some(id) = &entry.gone {
+            remarks += &format!("warning: {name} has never had the cluster id {id}, so `gone` gives nothing up\n");
+        }
+        let Some(last) = former().next_back() else { continue };
+        let consent = format!("add `gone: {}` to its entry", hex(&last.cluster_id));
+        match held {
+            Some(held) if held.address == entry.address => {}
+            Some(held) => {
+                declared.addresses.insert(name.clone(), held.address.clone());
+                remarks +=
+                    &format!("region {name} was replaced, and stays at {}. To change that, {consent}\n", held.address);
+            }
+            None => {
+                declared.addresses.remove(name);
+                declared.buckets.values_mut().for_each(|regions| regions.retain(|region| region != name));
+                remarks +=
+                    &format!("region {name} was given up. To share with a new cluster of that name, {consent}\n");
+            }
+        }
+    }
+    (declared, remarks)
+}
+
+impl Drains {
+    fn new(plan: &Plan) -> Drains {
+        let leaving = plan.spec.regions.iter().filter(|entry| entry.gone.is_some());
+        Drains { began: Instant::now(), each: leaving.map(|it| (it.clone(), Arrival::new(&it.name))).collect() }
+    }
+
+    /// The cluster ids to give up now.
+    ///
+    /// Errors: what a drain waits for.
+    fn look(&mut self, view: &View, asked_at: Duration) -> Result<Vec<Bytes>, String> {
+        let (layout, answered_at, mut ids) = (&view.layout, self.began.elapsed(), Vec::new());
+        for (entry, arrival) in &mut self.each {
+            let held = regions::named(layout, &entry.name);
+            let Some(held) = held.filter(|held| entry.gone_id().is_some_and(|id| id == *held.cluster_id)) else {
+                continue;
+            };
+            match arrival.look_to_give_up(layout, &region::members(view), asked_at, answered_at) {
+                GiveUp::AtOnce | GiveUp::Drained => ids.push(held.cluster_id.clone()),
+                GiveUp::Wait(obstacle) => {
+                    return Err(format!("{} is given up when it has drained: {obstacle}", held.name));
+                }
+            }
+        }
+        Ok(ids)
+    }
+}
