@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 use driftkv_commands::args::maps::MapsCommand;
+use driftkv_commands::args::region::WaitArgs;
 use driftkv_commands::args::transfer::{ExportArgs, ImportArgs, KeysArgs};
 use driftkv_commands::args::{
     BucketsArgs, CONTEXT_FILE_ID, CONTEXT_ID, DamageArgs, DashboardArgs, DeleteArgs, GetArgs, InspectArgs,
@@ -164,6 +165,11 @@ pub enum Command {
     /// Show or change the members: drain and replace them, set zones and capacities
     #[command(subcommand)]
     Layout(LayoutCommand<()>),
+    /// Show the other regions, wait for one, or print the Secret that one needs
+    ///
+    /// Regions are added and given up in `spec.regions` of the KVCluster.
+    #[command(subcommand)]
+    Region(RegionCommand),
     /// Inject faults into a cluster for a limited time, and follow them
     ///
     /// The command asks the operator for an experiment, by the annotation
@@ -351,6 +357,35 @@ pub struct Waiting {
     /// Stop waiting after this time. The operator goes on
     #[arg(long, value_name = "TIME", value_parser = parse_time, default_value = "1h")]
     pub timeout: Duration,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum RegionCommand {
+    /// Show each other region: its state, and the lag and backlog in both directions
+    Status {
+        /// Output format
+        #[arg(short, long, value_enum, default_value_t)]
+        output: Output,
+    },
+    /// Wait until another region has all that this one has acknowledged so far
+    ///
+    /// All members must run. Writes that come later are not waited for.
+    Wait(WaitArgs),
+    /// Print the Secret with which another region calls this one: the CA, and that region's token
+    ///
+    /// Apply it in the namespace of the other KVCluster, whose entry for this region names it in `secret`:
+    /// `kubectl driftkv region secret us --context eu | kubectl apply --context us -f -`. The token gives
+    /// access to the shared buckets, so keep the output secret.
+    Secret(RegionSecretArgs),
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct RegionSecretArgs {
+    /// The region that gets the Secret
+    pub region: String,
+    /// The name of the Secret [default: CLUSTER-from-REGION, with the names of this cluster and its region]
+    #[arg(long, value_name = "NAME")]
+    pub name: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -3,6 +3,7 @@
 //! `ring`, `get` and `put`.
 //! Invariants: every call has a deadline, except those that follow a log. The only Secrets that are
 //! read are those of the administrator and of the user that a flag names, and they are never shown.
+//! The exception is `region secret`, whose job it is to print the Secret for another region.
 //! Only `chaos`, `dashboard`, `backup` and `restore` write through the API server, and they delete nothing.
 //!
 //! Reading order:
@@ -39,13 +40,14 @@ mod login;
 pub mod logs;
 mod operator;
 mod proxy;
+mod region;
 mod report;
 mod restore;
 pub mod site;
 mod status;
 
 pub use args::{Args, Which};
-use args::{Command, Shell, Via};
+use args::{Command, RegionCommand, Shell, Via};
 use cluster::Cluster;
 use credentials::Port;
 use forward::Forwards;
@@ -81,6 +83,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
             let nodes = reach_also(&which, Port::Admin, cluster::is_running).await?;
             nodes.explain(layout::run(&command, &nodes.endpoints()).await)
         }
+        Command::Region(command) => regions(&which, &command).await,
         Command::Chaos(command) => chaos::run(&which, &command).await,
         Command::Backup(args) => backup::run(&which, &args).await,
         Command::Restore(args) => restore::run(&which, &args).await,
@@ -121,6 +124,21 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Completion { shell } => completion(shell),
         Command::Man { directory } => manual::pages::<Args>(&directory),
         Command::Complete { words } => complete::run(words),
+    }
+}
+
+async fn regions(which: &Which, command: &RegionCommand) -> Result<(), Failure> {
+    let reach = || reach_also(which, Port::Admin, cluster::is_running);
+    match command {
+        RegionCommand::Secret(args) => region::print_secret(which, args).await,
+        RegionCommand::Status { output } => {
+            let nodes = reach().await?;
+            nodes.explain(driftkv_commands::region::status::run(*output, &nodes.endpoints()).await)
+        }
+        RegionCommand::Wait(args) => {
+            let nodes = reach().await?;
+            nodes.explain(driftkv_commands::region::wait::run(args, &nodes.endpoints()).await)
+        }
     }
 }
 

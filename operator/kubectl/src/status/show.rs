@@ -123,10 +123,13 @@ impl Look {
         let mut lines = table.lines();
         let mut out = lines.next().map(|heading| format!("{heading}\n")).unwrap_or_default();
         for (line, condition) in lines.zip(&conditions) {
+            let kind = condition.type_.as_str();
             let is_well = (condition.status == "True")
-                == matches!(condition.type_.as_str(), "Ready" | "Available" | "BackedUp" | "Reaping" | "Secured");
+                == matches!(kind, "Ready" | "Available" | "BackedUp" | "Reaping" | "Secured" | "Shared");
+            // Nodes that answer say more about the regions, below their table.
+            let is_telling = kind == "Ready" || (kind == "Shared" && self.seen.layout.is_none());
             out += &format!("{}\n", if is_well { line.to_owned() } else { paint.yellow(line) });
-            if !condition.message.is_empty() && (!is_well || condition.type_ == "Ready") {
+            if !condition.message.is_empty() && (!is_well || is_telling) {
                 out += &style::wrap(&format!("  {}", one_line(&condition.message)), width, 2);
             }
         }
