@@ -81,6 +81,9 @@ pub struct WriteAudit {
     /// The values that the keys in `lost` held when they were last read.
     #[serde(skip)]
     pub instead: BTreeMap<String, Vec<String>>,
+    /// The values that each key held when it was last read, in the order of their names.
+    #[serde(skip)]
+    pub held: BTreeMap<String, Vec<String>>,
     /// Some lost changes of maps, each as its key and its line in the history.
     #[serde(skip)]
     pub lost_changes: Vec<(String, u64)>,
@@ -172,6 +175,16 @@ pub enum CheckError {
 /// with missing writes are read again from a majority of their owners, until nothing is missing or
 /// `Reading::settle` is over. An error means that there is no verdict.
 pub async fn acknowledged(runs: &[PathBuf], reading: &Reading) -> Result<WriteAudit, CheckError> {
+    audit(runs, reading, None).await
+}
+
+/// Like [`acknowledged`], where the endpoints are those of one of several regions that took the writes. A remove
+/// need not have seen the changes that another region acknowledged before it.
+pub async fn in_region(runs: &[PathBuf], reading: &Reading) -> Result<WriteAudit, CheckError> {
+    audit(runs, reading, Some(&reading.endpoints)).await
+}
+
+async fn audit(runs: &[PathBuf], reading: &Reading, region: Option<&[String]>) -> Result<WriteAudit, CheckError> {
     let written = writes::read(runs)?;
     let keys: Vec<String> = written.keys.keys().cloned().collect();
     let mut found = Found::default();
@@ -190,14 +203,16 @@ pub async fn acknowledged(runs: &[PathBuf], reading: &Reading) -> Result<WriteAu
     }
     let (verdict, _) = judge::judge(&written, written.keys.keys(), &found);
     let late_count = at_first.saturating_sub(verdict.lost_count + verdict.unjudged_count);
-    let held = |place: &Place| {
-        let values = found.there.get(&place.key).into_iter().flatten().filter(|name| *name != final_read::DELETED);
-        (place.key.clone(), values.cloned().collect())
-    };
-    let instead = verdict.lost.iter().map(held).collect();
-    let mut audit = WriteAudit { late_count, late_ms, instead, unfinished_runs: written.unfinished, ..verdict };
+    let mut held = found.there;
+    for values in held.values_mut() {
+        values.retain(|name| name != final_read::DELETED);
+        values.sort_unstable();
+    }
+    let values_of = |place: &Place| (place.key.clone(), held.get(&place.key).cloned().unwrap_or_default());
+    let instead = verdict.lost.iter().map(values_of).collect();
+    let mut audit = WriteAudit { late_count, late_ms, instead, held, unfinished_runs: written.unfinished, ..verdict };
     for run in runs {
-        if let Some(run) = MapRun::read(run)? {
+        if let Some(run) = MapRun::read(run, region)? {
             maps::add(&mut audit, &run, reading).await?;
         }
     }

@@ -9,6 +9,7 @@
 //! - `grid`: the cells, each a combination of settings.
 //! - `expression`: the language of expectations.
 //! - `schedule`: the operations and faults of one run.
+//! - `regions`: what differs if the cluster is two regions.
 //! - `explain`: the experiment in words.
 //! - `perform`: runs one cell once.
 //! - `record`: the judged results of one run.
@@ -22,6 +23,7 @@ pub mod perform;
 pub mod read;
 pub mod record;
 pub mod refused;
+pub mod regions;
 pub mod reporting;
 pub mod schedule;
 pub mod spec;

@@ -3,7 +3,7 @@
 //! Reading order:
 //! - `experiment`: reads the file, makes its runs, and reports their results.
 //! - `check`: whether a store still has every write that it acknowledged.
-//! - `visibility` and `convergence`: what a history does not show.
+//! - `visibility`, `convergence` and `lag`: what a history does not show.
 //! - `measure`: all numbers and figures of one run.
 //! - `story`: what became of one lost write.
 //! - `metrics`: numbers by their names.
@@ -16,6 +16,7 @@ pub mod check;
 pub mod compare;
 pub mod convergence;
 pub mod experiment;
+pub mod lag;
 pub mod measure;
 pub mod metrics;
 pub mod report;

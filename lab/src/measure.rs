@@ -46,6 +46,9 @@ pub use leaders::who_led;
 use sample::Samples;
 use sides::Sides;
 
+/// The id of the figure with the latency over time.
+pub const LATENCY_FIGURE: &str = "latency-over-time";
+
 /// How a run is measured.
 #[derive(Clone, Debug)]
 pub struct Setting {

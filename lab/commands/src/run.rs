@@ -25,6 +25,7 @@ pub mod kubernetes;
 pub(super) mod local;
 mod place;
 mod progress;
+mod regions;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -43,9 +44,10 @@ use driftkv_lab::experiment::{Cell, Experiment, Host, explain, reporting};
 use driftkv_lab::report;
 use driftkv_lab::report::model::Expectation;
 use driftkv_load::client::LoadError;
+use driftkv_load::target::Target;
 use serde_json::{Map, Value};
 
-use super::target::KnownCluster;
+use super::target::client_addresses;
 use crate::args::{ExplainArgs, PlaceArgs, ReportArgs, RunArgs};
 use exits::Exits;
 use folder::Folder;
@@ -208,18 +210,17 @@ async fn one(
     let dir = folder.begin(&cell.name, seed)?;
     let say = |sentence: &str| progress.say(sentence);
     let exits = clusters.exits.clone();
+    let setting = || Setting {
+        dir: &dir,
+        seed,
+        run: rand::random(),
+        stop: Arc::clone(stop),
+        on_progress: Some(progress.watch()),
+        say: &say,
+    };
     let record = match clusters.reach(&cell.spec).await? {
-        Reached::Here(target) => {
-            let setting = Setting {
-                dir: &dir,
-                seed,
-                run: rand::random(),
-                stop: Arc::clone(stop),
-                on_progress: Some(progress.watch()),
-                say: &say,
-            };
-            here(experiment, cell, target, setting, &exits).await?
-        }
+        Reached::Here(target) => here(experiment, cell, target, setting(), &exits).await?,
+        Reached::Regions(target) => here(experiment, cell, target, setting(), &exits).await?,
         #[cfg(feature = "kubectl")]
         Reached::Kubernetes(running) => {
             let on_progress = progress.watch();
@@ -237,7 +238,7 @@ async fn one(
 async fn here(
     experiment: &Experiment,
     cell: &Cell,
-    target: &KnownCluster,
+    target: &impl Target,
     setting: Setting<'_>,
     exits: &Exits,
 ) -> Result<Option<RunRecord>, Failure> {
@@ -249,7 +250,7 @@ async fn here(
     }
     performed.trouble.extend(exits.unasked(&cell.spec));
     let with_figures = experiment.grid.cells.len() == 1;
-    let nodes = target.client_addresses();
+    let nodes = client_addresses(target);
     let record = tokio::task::block_in_place(|| RunRecord::measure(cell, seed, dir, &nodes, &performed, with_figures));
     record.map(Some).map_err(|error| Failure::failed(error.to_string()))
 }

@@ -104,11 +104,11 @@ impl KnownCluster {
         let admin = |node: &TargetNode| AdminEndpoint::new(&self.connector, &node.name, &node.admin);
         self.nodes.iter().map(admin).collect()
     }
+}
 
-    /// Names and client addresses of the nodes.
-    pub fn client_addresses(&self) -> Vec<(String, String)> {
-        self.nodes.iter().filter_map(|node| Some((node.name.clone(), node.client.clone()?))).collect()
-    }
+/// Names and client addresses of the nodes.
+pub fn client_addresses(target: &impl Target) -> Vec<(String, String)> {
+    target.nodes().iter().filter_map(|node| Some((node.name.clone(), node.client.clone()?))).collect()
 }
 
 impl Target for KnownCluster {

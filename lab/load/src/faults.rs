@@ -110,7 +110,7 @@ pub enum State {
 }
 
 /// The counters of one fault on one node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
     /// The fault as it was written, on one line.
     pub fault: String,

@@ -28,7 +28,7 @@ pub fn better(name: &str) -> Better {
         // These count opportunities, or which mechanism did the work.
         ["staleness", "reads"] | ["visibility", "samples"] | ["written", ..] => Better::Neither,
         ["leaders", "failovers", ..] | ["maps", "retried", ..] => Better::Neither,
-        ["leaders" | "maps", ..] => Better::Lower,
+        ["leaders" | "maps" | "regions", ..] => Better::Lower,
         ["convergence", "by", ..] | ["convergence", "live", "by", ..] => Better::Neither,
         ["availability" | "latency" | "service" | "errors" | "staleness" | "values" | "conflicts" | "siblings", ..] => {
             Better::Lower

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::grid::Slice;
 use super::read::Experiment;
-use super::schedule;
 use super::spec::{Keep, Spec};
+use super::{regions, schedule};
 
 /// What each run needs besides its load: starting a cluster, agreeing and judging. Measured on two
 /// cores.
@@ -100,6 +100,12 @@ pub(super) fn trouble(spec: &Spec, phase: &str) -> String {
     if faults.is_empty() { "nothing goes wrong".to_owned() } else { faults.join("; ") }
 }
 
+/// What follows the number of nodes if there are two regions. Otherwise it is empty.
+pub(super) fn in_regions(spec: &Spec) -> String {
+    let Ok(Some(delay)) = regions::delay(&spec.cluster) else { return String::new() };
+    format!(" in each of the regions {} ({} ms apart)", regions::NAMES.join(" and "), delay.as_millis())
+}
+
 /// Describes how many nodes there are and where they run.
 fn cluster(spec: &Spec) -> String {
     let nodes = schedule::nodes(spec).map(|nodes| count(u64::from(nodes), "node"));
@@ -108,7 +114,7 @@ fn cluster(spec: &Spec) -> String {
     let space = field("namespace").map_or_else(String::new, |space| format!(", namespace {space}"));
     match (nodes, place, field("cluster")) {
         (None, ..) => "the nodes at its endpoints".to_owned(),
-        (Some(nodes), None, _) => format!("{nodes} as processes of this machine"),
+        (Some(nodes), None, _) => format!("{nodes}{} as processes of this machine", in_regions(spec)),
         (Some(nodes), Some(_), None) => format!("{nodes} on Kubernetes{space}, made for it and deleted afterwards"),
         (Some(nodes), Some(_), Some(name)) => format!("{nodes} of the KVCluster {name} on Kubernetes{space}"),
     }
@@ -155,9 +161,10 @@ fn afterwards(spec: &Spec) -> String {
         );
     }
     if let Some(settle) = measure.lost_writes {
+        let place = if regions::has_two(spec) { " in both regions when they are current" } else { "" };
         let _ = writeln!(
             out,
-            "  then      every key is read, and each acknowledged write must appear within {}",
+            "  then      every key is read{place}, and each acknowledged write must appear within {}",
             words(settle)
         );
     }

@@ -1,7 +1,7 @@
 //! Runs one cell once against a running cluster. Load and faults run side by side.
 //! Order: the load goes through all phases, each with its faults. Then all faults are healed, the
 //! replicas are watched until they agree, and finally every key is read. Watching comes after the
-//! load because replicas differ as long as anyone writes.
+//! load because replicas differ as long as anyone writes. Two regions are watched all the time.
 //! Invariants: everything that happened is on disk before it is judged. A run that is stopped early
 //! keeps what it has recorded.
 //! Not here: starting clusters (the command does that) and measuring the result (`measure`).
@@ -20,16 +20,19 @@ use driftkv_load::run_dir::{FileError, RunDir};
 use driftkv_load::target::Target;
 use tokio::sync::oneshot;
 
+use super::regions::has_two;
 use super::schedule;
 use super::spec::Spec;
 use crate::check::{self, CheckError, Reading};
 use crate::convergence::{Convergence, Live};
+use crate::lag::Lag;
 use crate::visibility::{ProbeError, Visibility};
 
 mod inject;
 mod leaders;
 mod live;
 mod recovery;
+mod regions;
 mod visible;
 
 /// Time limit for reading one key at the end, over all attempts.
@@ -68,6 +71,10 @@ pub struct Performed {
     pub live: Option<Live>,
     /// The probes of freshness, if the file asks for them.
     pub probed: Option<Visibility>,
+    /// The backlogs over time, if there are two regions.
+    pub lag: Option<Lag>,
+    /// The keys that two regions held differently at the end, if they were read.
+    pub differing: Option<Vec<String>>,
     /// What could not be done or observed. Any entry makes the run inconclusive.
     pub trouble: Vec<String>,
 }
@@ -100,13 +107,7 @@ struct Clients {
 /// are part of the outcome.
 pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_>) -> Result<Performed, PerformError> {
     let name = format!("{:016x}", setting.run);
-    let mut plan = schedule::plan(spec, setting.seed);
-    // Cells share clusters, so each run needs a bucket of its own, or keys of its own. Maps always are.
-    match spec.workload.bucket {
-        None => plan.workload.bucket = format!("lab-{name}"),
-        Some(_) if plan.workload.mix.has_maps() => {}
-        Some(_) => plan.workload.key_prefix.insert_str(0, &format!("{name}/")),
-    }
+    let plan = plan_of_run(spec, setting.seed, &name);
     let windows =
         schedule::windows(spec, setting.seed, &name).map_err(|refused| PerformError::Settings(refused.why))?;
     let endpoints = target.nodes().iter().filter_map(|node| node.client.clone()).collect();
@@ -133,10 +134,10 @@ pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_
         ..Options::default()
     };
     let shared = inject::Shared { dir: setting.dir, say: setting.say, stop: &setting.stop, open: &open };
-    let (outcome, ((injected, live), led), probed) = {
+    let (outcome, ((injected, live), led, lag), probed) = {
         let load = client::run(&plan, &clients.endpoints, options);
         let beside = async {
-            let nothing = || (((inject::Injected::default(), None), Vec::new()), None);
+            let nothing = || (((inject::Injected::default(), None), Vec::new(), None), None);
             let Ok(started) = started.await else { return nothing() };
             let probes = async {
                 let (wanted, calibrated) = probing?;
@@ -149,8 +150,9 @@ pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_
             let length = schedule::length(spec);
             let is_over = || started.elapsed() >= length || setting.stop.load(Ordering::Relaxed);
             let led = leaders::watch(target, started, is_over);
-            let (faults, led, probes) = tokio::join!(faults, led, probes);
-            ((faults, led), probes)
+            let lag = regions::watch(spec, target, started, is_over);
+            let (faults, led, lag, probes) = tokio::join!(faults, led, lag, probes);
+            ((faults, led, lag), probes)
         };
         let (mut load, mut beside) = (pin!(load), pin!(beside));
         tokio::select! {
@@ -168,6 +170,8 @@ pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_
         convergence: None,
         live: None,
         probed: probed.transpose()?,
+        lag,
+        differing: None,
         trouble: injected.trouble,
     };
     if let (Some(probed), Some(wanted)) = (&mut performed.probed, &spec.measure.visibility) {
@@ -182,6 +186,17 @@ pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_
         afterwards(spec, target, &clients, &setting, &mut performed).await?;
     }
     Ok(performed)
+}
+
+/// Cells share clusters, so each run needs a bucket of its own, or keys of its own. Maps always are.
+fn plan_of_run(spec: &Spec, seed: u64, name: &str) -> Plan {
+    let mut plan = schedule::plan(spec, seed);
+    match spec.workload.bucket {
+        None => plan.workload.bucket = format!("lab-{name}"),
+        Some(_) if plan.workload.mix.has_maps() => {}
+        Some(_) => plan.workload.key_prefix.insert_str(0, &format!("{name}/")),
+    }
+    plan
 }
 
 /// Watches replicas while clients go on. Returns `None` if the file does not ask for it.
@@ -237,6 +252,11 @@ async fn afterwards<T: Target>(
     // one time axis.
     let started = Instant::now() - performed.outcome.elapsed;
     performed.trouble.extend(recovery::wait_until_healed(target).await);
+    if let Some(lag) = &mut performed.lag {
+        (setting.say)("the load is over: waiting until both regions are current");
+        performed.trouble.extend(regions::drain(target, started, lag).await);
+        lag.write(setting.dir.path())?;
+    }
     let (healed, before) = (Instant::now(), recovery::counters(target).await);
     if let Some(wanted) = &measure.convergence {
         (setting.say)("the load is over: watching the replicas agree");
@@ -260,7 +280,15 @@ async fn afterwards<T: Target>(
     if let Some(settle) = measure.lost_writes {
         let Clients { connector, endpoints } = clients.clone();
         let reading = Reading { connector, endpoints, r: 0, timeout: READ_MAX, settle };
-        match check::acknowledged(&[setting.dir.path().to_owned()], &reading).await {
+        let runs = [setting.dir.path().to_owned()];
+        let audited = match has_two(spec) {
+            true => regions::audit(target, &runs, &reading).await.map(|audits| {
+                performed.differing = Some(audits.differing);
+                audits.worse
+            }),
+            false => check::acknowledged(&runs, &reading).await,
+        };
+        match audited {
             Ok(verdict) => {
                 setting.dir.write_json("written.json", &verdict)?;
                 if performed.plan.workload.mix.has_maps() {

@@ -6,7 +6,7 @@ use driftkv_judge::Verdict;
 use driftkv_judge::history::ReadError;
 use driftkv_judge::judges::Budget;
 use driftkv_judge::run_verdict::Judged;
-use driftkv_load::faults::nanos;
+use driftkv_load::faults::{nanos, periods};
 use driftkv_load::run_dir::RunDir;
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +67,7 @@ pub struct RunRecord {
     /// The story of one write that the run lost, if it lost any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_write: Option<Figure>,
-    /// The figures that have data. Empty if the experiment has many cells.
+    /// The figures that have data. Of an experiment with many cells, only those about regions are kept.
     pub figures: Vec<Figure>,
 }
 
@@ -100,7 +100,8 @@ impl RunRecord {
         performed: &Performed,
         with_figures: bool,
     ) -> Result<Self, ReadError> {
-        let measured = measure::measure(dir.path(), &setting(cell, nodes))?;
+        let setting = setting(cell, nodes);
+        let measured = measure::measure(dir.path(), &setting)?;
         let (mut metrics, mut figures, mut warnings) = (measured.metrics, measured.figures, measured.warnings);
         let mut trouble = performed.trouble.clone();
         trouble.extend(measured.unverified);
@@ -118,18 +119,8 @@ impl RunRecord {
             let list = if schedule::may_lose_writes(&cell.spec) { &mut unpromised } else { &mut promises };
             list.push(add_written(written, &mut metrics));
         }
-        if let Some(convergence) = &performed.convergence {
-            let found = convergence::measure(convergence);
-            let what = "the replicas of each partition agree by the deadline";
-            promises.push(Promise::converged(what, &found, u64::from(convergence.partitions), "partitions"));
-            metrics.extend(found.metrics);
-            figures.extend(found.figure);
-        }
-        if let Some(live) = &performed.live {
-            let coverage = Coverage::read(dir.path(), live.heal_ns)?;
-            let found = live.measure(|key, there| coverage.has(key, there));
-            let what = "every replica holds what was acknowledged before the heal by the deadline, while clients go on";
-            promises.push(Promise::converged(what, &found, live.keys.len() as u64, "keys"));
+        for (promise, found) in convergences(performed, dir)? {
+            promises.push(promise);
             metrics.extend(found.metrics);
             figures.extend(found.figure);
         }
@@ -139,9 +130,14 @@ impl RunRecord {
             figures.extend(found.figure);
             warnings.extend(found.warnings);
         }
+        figures.retain(|figure| with_figures || (performed.lag.is_some() && figure.id == measure::LATENCY_FIGURE));
+        if let Some(lag) = &performed.lag {
+            metrics.extend(lag.metrics(&setting.phases, &periods(&performed.faults, &[])));
+            figures.splice(0..0, lag.figures(&measured.bands));
+        }
+        promises.extend(add_differing(performed, &mut metrics));
         let worst = promises.iter().map(|promise| promise.outcome).max().unwrap_or_default();
         let outcome = if trouble.is_empty() { worst } else { worst.max(Verdict::Unknown) };
-        let figures = if with_figures { figures } else { Vec::new() };
         let run = format!("{:016x}", performed.outcome.run);
         let names: Vec<&str> = nodes.iter().map(|(name, _)| name.as_str()).collect();
         let (has_leader, end_ns) = (schedule::has_leader(&cell.spec), nanos(performed.outcome.elapsed));
@@ -192,6 +188,37 @@ impl Promise {
             },
         }
     }
+}
+
+/// Each convergence that was watched, with its promise.
+fn convergences(performed: &Performed, dir: &RunDir) -> Result<Vec<(Promise, Converged)>, ReadError> {
+    let mut all = Vec::new();
+    if let Some(convergence) = &performed.convergence {
+        let found = convergence::measure(convergence);
+        let what = "the replicas of each partition agree by the deadline";
+        all.push((Promise::converged(what, &found, u64::from(convergence.partitions), "partitions"), found));
+    }
+    if let Some(live) = &performed.live {
+        let coverage = Coverage::read(dir.path(), live.heal_ns)?;
+        let found = live.measure(|key, there| coverage.has(key, there));
+        let what = "every replica holds what was acknowledged before the heal by the deadline, while clients go on";
+        all.push((Promise::converged(what, &found, live.keys.len() as u64, "keys"), found));
+    }
+    Ok(all)
+}
+
+/// Adds the number of keys in which two regions differ to `metrics`, and returns the promise that there are none.
+fn add_differing(performed: &Performed, metrics: &mut Metrics) -> Option<Promise> {
+    let (keys, written) = performed.differing.as_ref().zip(performed.written.as_ref())?;
+    metrics.insert("regions.differing.count".to_owned(), Metric::count(keys.len() as u64));
+    Some(Promise {
+        what: "at the end, both regions hold the same".to_owned(),
+        outcome: if keys.is_empty() { Verdict::Holds } else { Verdict::Violated },
+        broken: keys.len() as u64,
+        excused: 0,
+        of: written.keys as u64,
+        note: keys.first().map(|key| format!("they differ in the key {key}")).unwrap_or_default(),
+    })
 }
 
 fn setting(cell: &Cell, nodes: &[(String, String)]) -> measure::Setting {

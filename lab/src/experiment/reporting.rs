@@ -130,25 +130,33 @@ fn title(grid: &Grid, cell: &Cell) -> String {
     if grid.slices.len() > 1 { format!("{labels} ({})", slice.spec.title) } else { labels }
 }
 
-/// For one cell the figures of its worst run, for a grid the charts of its slices.
+/// For one cell the figures of its worst run, for a grid the charts of its slices. A few cells also show the figures
+/// that their runs have kept.
 fn figures(experiment: &Experiment, pooled: &[Pooled<'_>]) -> Vec<report::Figure> {
     match pooled {
-        [only] => {
-            let worst = only.runs.iter().max_by_key(|record| (record.outcome, std::cmp::Reverse(record.seed)));
-            let more = if only.runs.len() > 1 {
-                worst.map(|record| format!(" This is the run with seed {}.", record.seed))
-            } else {
-                None
+        [only] => of_worst_run(only),
+        many => {
+            let of_cell = |(index, cell): (usize, &Pooled<'_>)| {
+                let named = |figure: report::Figure| report::Figure {
+                    id: format!("{}-{index}", figure.id),
+                    title: format!("{}: {}", figure.title, cell.title),
+                    ..figure
+                };
+                of_worst_run(cell).into_iter().map(named).collect::<Vec<_>>()
             };
-            let more = more.unwrap_or_default();
-            let figures = worst.map(|record| record.figures.clone()).unwrap_or_default();
-            figures
-                .into_iter()
-                .map(|figure| report::Figure { says: format!("{}{more}", figure.says), ..figure })
-                .collect()
+            let kept = many.iter().enumerate().filter(|_| many.len() <= FEW).flat_map(of_cell);
+            kept.chain(leaders::figures(experiment, many)).chain(charts::all(experiment, many)).collect()
         }
-        many => leaders::figures(experiment, many).into_iter().chain(charts::all(experiment, many)).collect(),
     }
+}
+
+fn of_worst_run(cell: &Pooled<'_>) -> Vec<report::Figure> {
+    let worst = cell.runs.iter().max_by_key(|record| (record.outcome, std::cmp::Reverse(record.seed)));
+    let Some(worst) = worst else { return Vec::new() };
+    let more = if cell.runs.len() > 1 { format!(" This is the run with seed {}.", worst.seed) } else { String::new() };
+    let with_seed =
+        |figure: &report::Figure| report::Figure { says: format!("{}{more}", figure.says), ..figure.clone() };
+    worst.figures.iter().map(with_seed).collect()
 }
 
 fn results(experiment: &Experiment, pooled: &[Pooled<'_>], report: &Report, about: &About) -> ResultsDocument {

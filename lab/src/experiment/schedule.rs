@@ -12,6 +12,7 @@ use serde_json::{Map, Value, json};
 
 use super::location::Places;
 use super::refused::{Refused, parts};
+use super::regions;
 use super::spec::{LiveSpec, PhaseSpec, Spec, VisibilitySpec};
 use crate::visibility;
 
@@ -168,8 +169,13 @@ pub fn why_writes_may_be_lost(spec: &Spec) -> Option<&'static str> {
 }
 
 /// What the histories must keep, unless that follows from the quorums. The judges of plain values demand siblings
-/// for concurrent writes, which a bucket does not promise if the last write wins there.
+/// for concurrent writes, which a bucket does not promise if the last write wins there. Quorums promise nothing
+/// across regions, but each increment still counts once in the end.
 pub fn promised(spec: &Spec) -> Option<Vec<Property>> {
+    if regions::has_two(spec) && spec.measure.promise.is_none() {
+        let has_final_counts = spec.workload.mix.count > 0 && spec.measure.lost_writes.is_some();
+        return Some([Property::Written].into_iter().chain(has_final_counts.then_some(Property::Once)).collect());
+    }
     let drops_siblings = last_write_wins(spec) && !has_leader(spec) && !spec.workload.mix.has_maps();
     spec.measure.promise.clone().or_else(|| drops_siblings.then(|| vec![Property::Written]))
 }
@@ -199,7 +205,7 @@ fn is_unsafe(spec: &Spec) -> bool {
     spec.cluster.get("unsafeLeadership").and_then(Value::as_bool) == Some(true)
 }
 
-/// The number of nodes, if the settings say it.
+/// The number of nodes, if the settings say it. With two regions, each has so many.
 pub fn nodes(spec: &Spec) -> Option<u32> {
     number(&spec.cluster, "replicas")
 }
@@ -222,7 +228,8 @@ pub fn members(spec: &Spec) -> Option<Vec<String>> {
     let place = spec.cluster.get("kubernetes").and_then(|place| place.get("cluster"));
     let name = place.or_else(|| spec.cluster.get("name")).and_then(Value::as_str).unwrap_or(CLUSTER_NAME);
     let count = nodes(spec).filter(|count| (1..=NODES_MAX).contains(count))?;
-    Some((0..count).map(|index| format!("{name}-{index}")).collect())
+    let names = if regions::has_two(spec) { regions::NAMES.to_vec() } else { vec![name] };
+    Some(names.iter().flat_map(|name| (0..count).map(move |index| format!("{name}-{index}"))).collect())
 }
 
 /// A field of the cluster that is a whole number. `3.0` is one too, as in a manifest.
@@ -280,25 +287,34 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refused> {
             return Err(Refused::at(&at, why));
         }
     }
-    let windows = windows(spec, spec.seed, "0")?;
-    if let Some(members) = members(spec) {
-        // Nodes check the same rule against their own settings when they receive the experiment.
-        let [n, r, w] = own_quorums(spec).map(|count| count as usize);
-        for Window { phase, experiment, text, .. } in windows {
-            experiment.quorum_check(&members, n, r, w).map_err(|why| {
-                let index = spec.phases.iter().position(|one| one.name == phase).unwrap_or_default();
-                let inner = why.place().map_or_else(|| parts("faults"), |place| fault_at(&text, place));
-                let why = format!("phase `{phase}`: faults: {why}");
-                Refused { at: inner, why }.within(&format!("phases.{index}"))
-            })?;
-        }
-    }
+    regions::check(spec)?;
+    check_faults(spec)?;
     check_times(spec)?;
     if let Some(live) = &spec.measure.live_convergence {
         let at = "measure.liveConvergence";
         check_live(spec, live).map_err(|why| Refused::at(at, format!("{at}: {why}")))?;
     }
     spec.measure.visibility.as_ref().map_or(Ok(()), |wanted| check_visibility(spec, wanted))
+}
+
+/// Nodes check the same rule against their own settings when they receive the experiment.
+fn check_faults(spec: &Spec) -> Result<(), Refused> {
+    let windows = windows(spec, spec.seed, "0")?;
+    let Some(members) = members(spec) else { return Ok(()) };
+    let [n, r, w] = own_quorums(spec).map(|count| count as usize);
+    for Window { phase, experiment, text, .. } in windows {
+        let checked = match regions::has_two(spec) {
+            true => regions::quorum_check(&experiment, &members, [n, r, w]),
+            false => experiment.quorum_check(&members, n, r, w),
+        };
+        checked.map_err(|why| {
+            let index = spec.phases.iter().position(|one| one.name == phase).unwrap_or_default();
+            let inner = why.place().map_or_else(|| parts("faults"), |place| fault_at(&text, place));
+            let why = format!("phase `{phase}`: faults: {why}");
+            Refused { at: inner, why }.within(&format!("phases.{index}"))
+        })?;
+    }
+    Ok(())
 }
 
 fn check_visibility(spec: &Spec, wanted: &VisibilitySpec) -> Result<(), Refused> {

@@ -30,7 +30,8 @@ pub struct Spec {
     pub repetitions: u32,
     /// The cluster under test: the fields of a KVCluster's `spec`, and `manifest`, a file that
     /// supplies missing ones. The nodes are local processes, or pods if there is a field
-    /// `kubernetes`. Instead of all this, `endpoints` names nodes that run already.
+    /// `kubernetes`. Instead of all this, `endpoints` names nodes that run already. With
+    /// `twoRegions`, the cluster runs twice.
     pub cluster: Map<String, Value>,
     /// Which operations the load consists of.
     #[serde(default, deserialize_with = "or_default")]
@@ -57,6 +58,15 @@ pub struct Spec {
     /// Which histories to keep.
     #[serde(default, deserialize_with = "or_default")]
     pub histories: Keep,
+}
+
+/// The field `twoRegions` of `cluster`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default, expecting = "fields, such as {delay: 80ms}")]
+pub struct TwoRegionsSpec {
+    /// How long messages between the regions take, in each direction.
+    #[serde(deserialize_with = "time")]
+    pub delay: Duration,
 }
 
 /// Which operations the load consists of.

@@ -3,7 +3,7 @@
 //! needs the manual. The words begin in lower case, and do not say the unit.
 
 /// The names without a varying part.
-const PLAIN: [(&str, &str); 49] = [
+const PLAIN: [(&str, &str); 52] = [
     ("throughput.ok_per_s", "operations answered"),
     ("throughput.offered_per_s", "operations offered"),
     ("service.ended.max_ms", "longest time until a request was answered, refused or given up"),
@@ -48,6 +48,9 @@ const PLAIN: [(&str, &str); 49] = [
     ("wrong.count", "values that must not be there at the end"),
     ("convergence.converged.share", "partitions whose copies agree in the end"),
     ("convergence.live.converged.share", "keys whose copies caught up under load"),
+    ("regions.backlog.max", "most keys that one region had yet to send"),
+    ("regions.catch_up_s", "time for the regions to catch up after their last cut"),
+    ("regions.differing.count", "keys in which the regions differ at the end"),
     ("visibility.at_0.rate", "fresh reads right after a write"),
     ("visibility.samples", "probes of freshness"),
     ("visibility.failed.count", "probes of freshness that failed"),
@@ -71,6 +74,7 @@ fn of_requests(parts: &[&str]) -> Option<String> {
             format!("requests answered in time by {} while cut off", side.join(".").replace('_', ", "))
         }
         ["availability", op, "ratio"] => format!("{} answered in time", operations(op)),
+        ["regions", "lag", which] => spread("lag between the regions", which),
         ["leaders", "failover", which] => spread("wait for a new leader", which),
         ["leaders", "told_age", which] => spread("age that followers state in their answers", which),
         _ => return None,

@@ -1,13 +1,15 @@
 //! The clusters of an experiment: processes on this machine, nodes that already run (`endpoints`),
-//! or a KVCluster on Kubernetes.
+//! or a KVCluster on Kubernetes. Two regions of processes count as one cluster.
 //! Invariants: at most one cluster of ours runs at a time. After it is stopped, its processes are
 //! gone and its data is deleted, unless something failed. If this process is killed, `guard` does
 //! both.
 //! Not here: Kubernetes (`kubernetes`, `place`).
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use driftkv_admin::settle;
+use driftkv_lab::experiment::regions::{self, NAMES};
 use driftkv_lab::experiment::{self, Experiment, Refused, Spec, schedule};
 use driftkv_operator::manifest::{Manifest, ManifestError, TEXT_BYTES_MAX, parse_manifest};
 use driftkv_operator::spec::{API_VERSION, KIND};
@@ -21,6 +23,7 @@ use super::exits::Exits;
 #[cfg(feature = "kubectl")]
 use super::kubernetes;
 use super::place::{self, KUBERNETES, NAME, Place};
+use super::regions::Regions;
 use driftkv_commands::endpoints::Endpoints;
 use driftkv_commands::error::{Exit, Failure};
 use driftkv_commands::guard::{self, Guard};
@@ -30,12 +33,15 @@ use driftkv_commands::style;
 use driftkv_commands::up::group::{Event, Group};
 use driftkv_commands::up::plan::Plan;
 use driftkv_commands::up::process::find_program;
+use driftkv_commands::up::regions::link;
 use driftkv_commands::up::secured::Security;
 
 /// The field of `cluster` that lists nodes that already run.
 const ENDPOINTS: &str = "endpoints";
 /// What the file must say about nodes that already run, because verdicts depend on it.
 const QUORUMS: [&str; 3] = ["replicationFactor", "readQuorum", "writeQuorum"];
+/// How long two regions may take to find each other current.
+const LINK_MAX: Duration = Duration::from_secs(120);
 
 /// The cluster that runs now, if any.
 #[derive(Default)]
@@ -53,6 +59,8 @@ enum Running {
     Known(KnownCluster),
     /// Processes that we started.
     Own(KnownCluster, Own),
+    /// Two regions that we started.
+    Regions(Box<Regions>, Own),
     #[cfg(feature = "kubectl")]
     Kubernetes(kubernetes::Running),
 }
@@ -61,6 +69,8 @@ enum Running {
 pub enum Reached<'a> {
     /// Nodes that this process reaches itself.
     Here(&'a KnownCluster),
+    /// Two regions on this machine.
+    Regions(&'a Regions),
     /// Pods, which only another pod reaches.
     #[cfg(feature = "kubectl")]
     Kubernetes(&'a kubernetes::Running),
@@ -70,13 +80,15 @@ pub enum Reached<'a> {
 enum Wanted {
     Endpoints,
     Processes(Box<Manifest>),
+    /// Two regions, and the delay between them.
+    Regions(Box<[Manifest; 2]>, Duration),
     #[cfg_attr(not(feature = "kubectl"), allow(dead_code))]
     Kubernetes(Place, Value),
 }
 
 struct Own {
-    stop: oneshot::Sender<()>,
-    task: JoinHandle<Vec<String>>,
+    /// For each region, how to stop its nodes, and the task that keeps them running.
+    groups: Vec<(oneshot::Sender<()>, JoinHandle<Vec<String>>)>,
     directory: TempDir,
     guard: Guard,
 }
@@ -129,6 +141,7 @@ fn wanted(fields: &Map<String, Value>) -> Result<Wanted, Refused> {
     let place = Place::from_fields(fields).map_err(|why| Refused::at(KUBERNETES, why))?;
     let mut spec = fields.clone();
     spec.remove(KUBERNETES);
+    spec.remove(regions::FIELD);
     if let Some(endpoints) = spec.remove(ENDPOINTS) {
         let is_list = endpoints.as_array().is_some_and(|list| !list.is_empty() && list.iter().all(Value::is_string));
         let is_whole = spec.len() == QUORUMS.len() && QUORUMS.iter().all(|name| spec.contains_key(*name));
@@ -145,6 +158,33 @@ fn wanted(fields: &Map<String, Value>) -> Result<Wanted, Refused> {
         // The models of the laboratory assume that a get takes the fastest R of N answers.
         spec.entry("getsAskAll").or_insert(true.into());
     }
+    if let Some(delay) = regions::delay(fields)? {
+        let [first, second] = NAMES;
+        let each = [region(&spec, first, second)?, region(&spec, second, first)?];
+        return Ok(Wanted::Regions(Box::new(each), delay));
+    }
+    let (cluster, manifest) = manifest(&name, &spec)?;
+    Ok(match place {
+        None => Wanted::Processes(Box::new(cluster)),
+        Some(place) => Wanted::Kubernetes(place, manifest),
+    })
+}
+
+/// The manifest of the region `name`, which shares all buckets of `spec` with `other`.
+fn region(spec: &Map<String, Value>, name: &str, other: &str) -> Result<Manifest, Refused> {
+    let mut spec = spec.clone();
+    spec.insert("region".to_owned(), name.into());
+    // `link` puts in the real address.
+    spec.insert("regions".to_owned(), json!([{ "name": other, "address": "127.0.0.1:1" }]));
+    let buckets = spec.get_mut("buckets").and_then(Value::as_array_mut).into_iter().flatten();
+    for bucket in buckets.filter_map(Value::as_object_mut) {
+        bucket.insert("regions".to_owned(), json!([other]));
+    }
+    manifest(&name.into(), &spec).map(|(cluster, _)| cluster)
+}
+
+/// The KVCluster with this name and spec, checked and as plain values.
+fn manifest(name: &Value, spec: &Map<String, Value>) -> Result<(Manifest, Value), Refused> {
     let manifest = json!({
         "apiVersion": API_VERSION,
         "kind": KIND,
@@ -152,11 +192,7 @@ fn wanted(fields: &Map<String, Value>) -> Result<Wanted, Refused> {
         "spec": spec,
     });
     let text = manifest.to_string();
-    let cluster = parse_manifest(&text, "").map_err(|error| refused(&text, error))?;
-    Ok(match place {
-        None => Wanted::Processes(Box::new(cluster)),
-        Some(place) => Wanted::Kubernetes(place, manifest),
-    })
+    Ok((parse_manifest(&text, "").map_err(|error| refused(&text, error))?, manifest))
 }
 
 /// Finds the field of an error. Its line and column are those of `text`, which no person wrote.
@@ -193,6 +229,7 @@ impl Clusters {
         }
         match &self.now {
             Some((_, Running::Known(cluster) | Running::Own(cluster, _))) => Ok(Reached::Here(cluster)),
+            Some((_, Running::Regions(regions, _))) => Ok(Reached::Regions(regions)),
             #[cfg(feature = "kubectl")]
             Some((_, Running::Kubernetes(running))) => Ok(Reached::Kubernetes(running)),
             None => Err(Failure::failed("no cluster runs")),
@@ -201,8 +238,8 @@ impl Clusters {
 
     /// Stops the running cluster if it is ours. Otherwise says which faults may be left in it.
     pub async fn stop(&mut self) -> Result<(), Failure> {
-        let own = match self.now.take() {
-            Some((_, Running::Own(_, own))) => own,
+        let mut own = match self.now.take() {
+            Some((_, Running::Own(_, own) | Running::Regions(_, own))) => own,
             #[cfg(feature = "kubectl")]
             Some((_, Running::Kubernetes(running))) => return running.stop().await,
             Some((_, Running::Known(cluster))) => {
@@ -211,8 +248,7 @@ impl Clusters {
             }
             None => return Ok(()),
         };
-        let _ = own.stop.send(());
-        let killed = own.task.await.map_err(|error| Failure::failed(error.to_string()))?;
+        let killed = own.stop_nodes().await?;
         own.guard.disarm();
         if killed.is_empty() {
             let path = own.directory.path().to_owned();
@@ -238,14 +274,16 @@ impl Clusters {
             // `check_all` has refused this before.
             #[cfg(not(feature = "kubectl"))]
             Wanted::Kubernetes(..) => Err(wrong("kubernetes: this driftkv has no Kubernetes client".to_owned())),
-            Wanted::Processes(manifest) => {
-                if self.program.is_none() {
-                    self.program = Some(find_program()?);
-                }
-                let program = self.program.clone().unwrap_or_default();
-                start(&manifest, &program, self.exits.clone()).await
-            }
+            Wanted::Processes(manifest) => start(&manifest, &self.program()?, &self.exits).await,
+            Wanted::Regions(each, delay) => start_regions(&each, delay, &self.program()?, &self.exits).await,
         }
+    }
+
+    fn program(&mut self) -> Result<PathBuf, Failure> {
+        if self.program.is_none() {
+            self.program = Some(find_program()?);
+        }
+        Ok(self.program.clone().unwrap_or_default())
     }
 }
 
@@ -259,32 +297,87 @@ async fn connect(fields: &Map<String, Value>, credentials: Option<PathBuf>) -> R
     Ok(Running::Known(cluster))
 }
 
-async fn start(manifest: &Manifest, program: &Path, exits: Exits) -> Result<Running, Failure> {
-    let directory = TempDir::with_prefix(guard::LAB_PREFIX);
-    let directory = directory.map_err(|error| Failure::failed(format!("no temporary directory: {error}")))?;
-    let mut plan = Plan::at_free_ports(manifest, directory.path())?;
-    plan.make_dirs()?;
-    Security::prepare(&plan)?.apply(&mut plan)?;
-    plan.cluster_file().write(directory.path())?;
-    let guard = Guard::start(["lab", "guard"], directory.path())?;
-    let mut group = Group::start(&plan, program);
-    let settled = tokio::select! {
-        settled = settle::settle(&plan.nodes, plan.fixed()) => settled.map(drop).map_err(Failure::from),
-        (_, failure) = group.next_death(&plan, |_| true) => Err(failure),
+async fn start(manifest: &Manifest, program: &Path, exits: &Exits) -> Result<Running, Failure> {
+    let mut own = Own::new()?;
+    match own.add(manifest, Duration::ZERO, program, exits).await {
+        Ok(plan) => Ok(Running::Own(KnownCluster::from_plan(&plan), own)),
+        Err(failure) => Err(own.abandon(failure).await),
+    }
+}
+
+async fn start_regions(
+    [first, second]: &[Manifest; 2],
+    delay: Duration,
+    program: &Path,
+    exits: &Exits,
+) -> Result<Running, Failure> {
+    let mut own = Own::new()?;
+    let linked = async {
+        // Order: the second region looks for free ports when the first has taken its own.
+        let plans = [own.add(first, delay, program, exits).await?, own.add(second, delay, program, exits).await?];
+        link(&plans, LINK_MAX).await?;
+        Ok(Regions::new(plans.each_ref().map(KnownCluster::from_plan)))
     };
-    let (stop, stopped) = oneshot::channel();
-    let task = tokio::spawn(keep(group, exits, stopped));
-    let own = Own { stop, task, directory, guard };
-    match settled {
-        Ok(()) => Ok(Running::Own(KnownCluster::from_plan(&plan), own)),
-        Err(failure) => {
-            let _ = own.stop.send(());
-            let _ = own.task.await;
-            own.guard.disarm();
-            let kept = own.directory.keep();
-            let hint = format!("{}\nThe nodes' data and logs are in {}", failure.hint, kept.display());
-            Err(failure.hint(hint.trim_start().to_owned()))
+    match linked.await {
+        Ok(regions) => Ok(Running::Regions(Box::new(regions), own)),
+        Err(failure) => Err(own.abandon(failure).await),
+    }
+}
+
+impl Own {
+    fn new() -> Result<Self, Failure> {
+        let directory = TempDir::with_prefix(guard::LAB_PREFIX);
+        let directory = directory.map_err(|error| Failure::failed(format!("no temporary directory: {error}")))?;
+        let guard = Guard::start(["lab", "guard"], directory.path())?;
+        Ok(Self { groups: Vec::new(), directory, guard })
+    }
+
+    /// Starts the nodes of `manifest`, and waits until they are a cluster. They hold back what they send to other
+    /// regions for `delay`.
+    async fn add(
+        &mut self,
+        manifest: &Manifest,
+        delay: Duration,
+        program: &Path,
+        exits: &Exits,
+    ) -> Result<Plan, Failure> {
+        let mut data = self.directory.path().to_owned();
+        data.extend(&manifest.spec.region);
+        let mut plan = Plan::at_free_ports(manifest, &data)?;
+        plan.make_dirs()?;
+        Security::prepare(&plan)?.apply(&mut plan)?;
+        plan.delay_regions(delay);
+        plan.cluster_file().write(&data)?;
+        let mut group = Group::start(&plan, program);
+        let settled = tokio::select! {
+            settled = settle::settle(&plan.nodes, plan.fixed()) => settled.map(drop).map_err(Failure::from),
+            (_, failure) = group.next_death(&plan, |_| true) => Err(failure),
+        };
+        let (stop, stopped) = oneshot::channel();
+        self.groups.push((stop, tokio::spawn(keep(group, exits.clone(), stopped))));
+        settled.map(|()| plan)
+    }
+
+    /// Stops all nodes, and returns the names of those that had to be killed.
+    async fn stop_nodes(&mut self) -> Result<Vec<String>, Failure> {
+        let mut killed = Vec::new();
+        for (stop, task) in self.groups.drain(..) {
+            let _ = stop.send(());
+            killed.extend(task.await.map_err(|error| Failure::failed(error.to_string()))?);
         }
+        Ok(killed)
+    }
+
+    /// Stops what has begun before `failure`, and keeps its files.
+    async fn abandon(mut self, failure: Failure) -> Failure {
+        let has_files = !self.groups.is_empty();
+        let _ = self.stop_nodes().await;
+        self.guard.disarm();
+        if !has_files {
+            return failure;
+        }
+        let hint = format!("{}\nThe nodes' data and logs are in {}", failure.hint, self.directory.keep().display());
+        failure.hint(hint.trim_start().to_owned())
     }
 }
 

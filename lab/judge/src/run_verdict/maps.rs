@@ -78,8 +78,11 @@ pub struct MapRun {
 impl MapRun {
     /// Reads the run in `directory`. `None` if its keys are no maps.
     ///
+    /// If the run went to several regions, `region` has the targets in one of them. Only requests that stayed there
+    /// then promise anything, because the quorums of two regions share no owner.
+    ///
     /// Errors: the history cannot be read.
-    pub fn read(directory: &Path) -> Result<Option<Self>, ReadError> {
+    pub fn read(directory: &Path, region: Option<&[String]>) -> Result<Option<Self>, ReadError> {
         let reader = Reader::open(&history_of(directory))?;
         let header = reader.header().clone();
         if !header.has_maps() {
@@ -87,7 +90,10 @@ impl MapRun {
         }
         let (mut maps, mut conditions, mut quorums) = (Maps::default(), Conditions::default(), Quorums::default());
         let reader = read_all(reader, |line, record| {
-            conditions.add(line, record, &mut quorums);
+            // A history names only the target of the first attempt.
+            if region.is_none_or(|targets| record.attempts <= 1 && targets.contains(&record.target)) {
+                conditions.add(line, record, &mut quorums);
+            }
             maps.add(line, record);
         })?;
         let promises = quorums.promises(conditions.n, header.read_mode != "eventual");

@@ -9,8 +9,8 @@ use driftkv_proto::faults::{Cut, Fault};
 
 use crate::experiment::grid::Grid;
 use crate::experiment::refused::Refused;
-use crate::experiment::schedule;
 use crate::experiment::spec::{ExpectSpec, SliceSpec, Spec};
+use crate::experiment::{regions, schedule};
 use crate::metrics;
 
 /// Refuses the first name that none of its cells can have.
@@ -102,6 +102,11 @@ fn no_side(name: &str, spec: &Spec) -> Option<String> {
     (!is_there).then(|| format!("`{name}`: no partition makes a side `{wanted}`; there are {}", names.join(", ")))
 }
 
+fn has_region_cut(spec: &Spec) -> bool {
+    let windows = schedule::windows(spec, spec.seed, "0").unwrap_or_default();
+    windows.iter().flat_map(|window| &window.experiment.faults).any(|fault| matches!(fault, Fault::RegionCut { .. }))
+}
+
 /// The setting that is missing for `name` to be measured. `None` if nothing is missing.
 fn not_asked(name: &str, spec: &Spec) -> Option<String> {
     let measure = &spec.measure;
@@ -110,6 +115,12 @@ fn not_asked(name: &str, spec: &Spec) -> Option<String> {
     let (first, second) = (parts.next()?, parts.next()?);
     let lacks = |is_asked: bool, what: &str| (!is_asked).then(|| what.to_owned());
     match (first, second) {
+        ("phase", _) if parts.next() == Some("regions") => lacks(regions::has_two(spec), "`cluster.twoRegions`"),
+        ("regions", what) => lacks(regions::has_two(spec), "`cluster.twoRegions`").or_else(|| match what {
+            "differing" => lacks(measure.lost_writes.is_some(), "`measure.lostWrites`"),
+            "catch_up_s" => lacks(has_region_cut(spec), "a fault `region-cut`"),
+            _ => None,
+        }),
         ("convergence", "live") => lacks(measure.live_convergence.is_some(), "`measure.liveConvergence`"),
         ("convergence", _) => lacks(measure.convergence.is_some(), "`measure.convergence`"),
         ("visibility", _) => lacks(measure.visibility.is_some(), "`measure.visibility`"),

@@ -56,7 +56,7 @@ fn all_shipped_experiments_are_read_and_explained_long_and_quick() {
         }
         count += 1;
     }
-    assert_eq!(count, 16);
+    assert_eq!(count, 17);
 }
 
 #[test]

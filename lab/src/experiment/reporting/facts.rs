@@ -4,7 +4,7 @@
 use driftkv_load::plan::{Arrivals, Pace, Reads};
 
 use super::{FEW, Pooled};
-use crate::experiment::explain::{axes, trouble};
+use crate::experiment::explain::{axes, in_regions, trouble};
 use crate::experiment::read::Experiment;
 use crate::experiment::record::About;
 use crate::experiment::schedule;
@@ -19,8 +19,9 @@ pub(super) fn facts(experiment: &Experiment, pooled: &[Pooled<'_>], about: &Abou
     let each = |describe: &dyn Fn(&Spec) -> String| of_each(pooled, describe);
     let slices = experiment.grid.slices.iter();
     let varied = slices.map(|slice| ("varied".to_owned(), format!("{}: {}", slice.spec.title, axes(slice))));
-    let nodes =
-        |spec: &Spec| schedule::nodes(spec).map_or_else(|| "at endpoints".to_owned(), |nodes| nodes.to_string());
+    let nodes = |spec: &Spec| {
+        schedule::nodes(spec).map_or_else(|| "at endpoints".to_owned(), |nodes| format!("{nodes}{}", in_regions(spec)))
+    };
     let settings = [
         ("nodes", each(&nodes)),
         ("copies of each key (N)", each(&|spec| schedule::quorums(spec).n.to_string())),

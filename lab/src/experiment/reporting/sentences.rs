@@ -15,7 +15,7 @@ use crate::metrics::Metric;
 use crate::report::model::{Expectation, Kind, SideBySide, Table};
 
 /// Measurements that page one shows if they exist, each with its description.
-const HEADLINES: [(&str, &str); 19] = [
+const HEADLINES: [(&str, &str); 21] = [
     ("maps.retried.count", "increments that were retried"),
     ("maps.twice.count", "of these, counted twice by some read"),
     ("maps.twice.max_s", "longest time for which reads counted one twice"),
@@ -27,6 +27,8 @@ const HEADLINES: [(&str, &str); 19] = [
     ("latency.all.p50_ms", "half of all operations took no longer than"),
     ("latency.all.p99_ms", "99 % took no longer than"),
     ("throughput.ok_per_s", "operations answered"),
+    ("regions.lag.p50_ms", "half of the time, the lag between the regions was at most"),
+    ("regions.catch_up_s", "after the cut, each region had the other's writes within"),
     ("lost.count", "acknowledged writes lost"),
     ("siblings.max", "most siblings of a key"),
     ("convergence.all_s", "once clients had stopped and all was healed, all replicas agreed within"),

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{axis, point, series, time_figure};
-use crate::measure::Run;
 use crate::measure::latency::{Clock, latency as latency_of};
 use crate::measure::quantile::{Latencies, Reading};
+use crate::measure::{LATENCY_FIGURE, Run};
 use crate::report::Figure;
 use crate::report::model::{Point, Scale, Series, Style};
 
@@ -44,7 +44,7 @@ pub(super) fn latency(run: &Run<'_>) -> Option<Figure> {
     let says = says.to_owned()
         + "An operation without an answer counts as slower than all others, and its point is a lower bound.";
     let y = axis(&format!("{what} (ms)"), Scale::Log);
-    time_figure(run, "latency-over-time", "Latency over time", &says, y, lines)
+    time_figure(run, LATENCY_FIGURE, "Latency over time", &says, y, lines)
 }
 
 /// How many operations were due, and how many ended, second by second.

@@ -9,3 +9,4 @@ mod load_faults;
 mod load_redis;
 mod maps;
 mod offline;
+mod regions;

@@ -37,7 +37,7 @@ use tokio::time::timeout;
 use super::lines::PodEvent;
 use crate::args::{JobArgs, PackArgs};
 use crate::run::folder;
-use crate::target::KnownCluster;
+use crate::target::{KnownCluster, client_addresses};
 
 /// The time between two reports that the run is over.
 const AGAIN: Duration = Duration::from_secs(5);
@@ -99,7 +99,7 @@ async fn run(args: &JobArgs, stop: &Arc<AtomicBool>) -> Result<(), Failure> {
     if stop.load(Ordering::Relaxed) {
         return Ok(());
     }
-    let (nodes, with_figures) = (target.known.client_addresses(), experiment.grid.cells.len() == 1);
+    let (nodes, with_figures) = (client_addresses(&target), experiment.grid.cells.len() == 1);
     let record =
         tokio::task::block_in_place(|| RunRecord::measure(cell, args.seed, &dir, &nodes, &performed, with_figures));
     let record = record.map_err(|error| Failure::failed(error.to_string()))?;

@@ -9,7 +9,8 @@ use super::{keep, record, violations, with};
 use crate::Verdict;
 use crate::judges::Budget;
 use crate::judges::linearizable::Choice;
-use crate::run_verdict::{End, Property, RunVerdict, judge};
+use crate::judges::maps::Wrong;
+use crate::run_verdict::{End, MapRun, Property, RunVerdict, judge};
 
 fn count(seq: u64, digit: u32) -> Json {
     record(seq, "count", json!({ "change": { "name": "c", "amount": 1_i64 << (2 * digit) } }))
@@ -87,6 +88,19 @@ fn assert_violated(verdict: &RunVerdict, property: Property, message: &str, line
 #[track_caller]
 fn assert_holds(verdict: &RunVerdict) {
     assert_eq!((verdict.verdict, violations(verdict)), (Verdict::Holds, vec![]), "{verdict}");
+}
+
+#[test]
+fn a_remove_must_have_seen_only_the_changes_of_its_own_region() {
+    let broken = |added_at: &str| {
+        let (directory, mix) = (tempfile::tempdir().unwrap(), json!({ "put": 0, "add": 1, "remove": 1 }));
+        let records =
+            [with(add(0, "a"), json!({ "target": added_at })), remove(1, "a"), add(2, "b"), get(3, &["b"], 0)];
+        keep(directory.path(), &records, &mix, "eventual");
+        let run = MapRun::read(directory.path(), Some(&["t".to_owned()])).unwrap().unwrap();
+        run.judge(&serde_json::from_value(json!({ "k": { "members": ["a", "b"] } })).unwrap()).count(Wrong::Revived)
+    };
+    assert_eq!([broken("t"), broken("far")], [[1, 1], [1, 0]]);
 }
 
 #[test]
