@@ -1,4 +1,4 @@
-// This file has writes that wait for other regions. tests/clients/redis/test_regions.py has real ones.
+// This file has writes that wait for other regions. `tests/clients/run regions` has real ones.
 
 package driftkv
 

@@ -70,14 +70,17 @@ def processes_with(variable: str) -> list[str]:
 
 
 @contextmanager
-def claimed_ports() -> Iterator[int]:
-    """Gives the first port of a block. The highest free block is taken, so it seldom changes."""
+def claimed_ports(blocks: int = 1) -> Iterator[int]:
+    """Gives the first port of adjacent blocks. It takes the highest, so they seldom change."""
     first, last = map(int, os.environ.get("TEST_PORTS", "11000-19899").split("-"))
-    for base in reversed(range(first, last + 2 - BLOCK_SIZE, BLOCK_SIZE)):
-        with socket.socket(type=socket.SOCK_DGRAM) as claim:
+    size = blocks * BLOCK_SIZE
+    for base in reversed(range(first, last + 2 - size, BLOCK_SIZE)):
+        with ExitStack() as claims:
             try:
-                claim.bind(("127.0.0.1", base))
-                for port in range(base, base + BLOCK_SIZE):
+                for port in range(base, base + size, BLOCK_SIZE):
+                    claim = claims.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+                    claim.bind(("127.0.0.1", port))
+                for port in range(base, base + size):
                     socket.create_server(("127.0.0.1", port)).close()
             except OSError:
                 continue
@@ -118,10 +121,10 @@ def started(words: Sequence[str], folder: Path, log: Path, **env: str) -> Iterat
 
 
 @contextmanager
-def cluster(manifest: str, folder: Path, port: int) -> Iterator[Server]:
+def cluster(manifest: str, folder: Path, port: int, *flags: str) -> Iterator[Server]:
     """Runs a manifest. Commands that run in `folder` find the cluster by themselves."""
     (folder / "cluster.yaml").write_text(manifest)
-    words = ["driftkv", "up", "--file=cluster.yaml", f"--base-port={port}"]
+    words = ["driftkv", "up", "--file=cluster.yaml", f"--base-port={port}", *flags]
     with started(words, folder, folder / "up.log") as up:
         up.await_line("Ctrl-C stops all nodes")
         yield up

@@ -1,4 +1,4 @@
-"""Writes that wait for other regions. tests/clients/redis/test_regions.py has real ones."""
+"""Writes that wait for other regions. `tests/clients/run regions` has real ones."""
 
 from __future__ import annotations
 

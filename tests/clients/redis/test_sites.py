@@ -1,7 +1,5 @@
 """Sessions and rate limits of Django, Flask and Express, each in three processes with threads."""
 
-import os
-import sys
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -9,30 +7,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from harness import run
-from page import settings
+from commands import command_of
 from proxy import Store
 from visits import THREADS, log_in_and_out, serving, ttls, visit
-
-HERE = Path(__file__).parent
-# The application, and a name in its block of settings in the manual.
-PYTHON_SITES = {
-    "Django's sessions": ("django_site:app", "CACHES"),
-    "Flask-Session": ("flask_site:sessions()", "SESSION_REDIS"),
-    "Flask-Limiter": ("flask_site:limited()", "RATELIMIT_STORAGE_URI"),
-}
-EXPRESS_SITES = {"connect-redis": "sessions", "express-rate-limit": "limited"}
-
-
-def command_of(software: str, url: str, folder: Path) -> list[str]:
-    """The command that serves a site. PORT stands for its port."""
-    if software in EXPRESS_SITES:
-        node = run([HERE / "express/install"], HERE, os.environ).split(":")[0] + "/node"
-        return [node, str(HERE / "express/site.js"), EXPRESS_SITES[software], url, "PORT"]
-    app, name = PYTHON_SITES[software]
-    (folder / "settings.py").write_text(settings(name, url))
-    options = ["--threads=4", "--no-control-socket", f"--pythonpath={HERE / 'apps'}"]
-    return [sys.executable, "-m", "gunicorn", *options, app, "--bind=127.0.0.1:PORT"]
 
 
 @contextmanager
