@@ -196,6 +196,11 @@ impl Stop<'_> {
             () = company.failure() => {}
         }
     }
+
+    /// How messages call the nodes that stop.
+    fn nodes(&self, plan: &Plan) -> String {
+        if self.company.is_some() { format!("all nodes of {}", plan.name) } else { "all nodes".to_owned() }
+    }
 }
 
 /// Adds to the `failure` of a start without a `cluster.json` what is left. If the directory `had_data`, the
@@ -253,8 +258,7 @@ async fn run_nodes(
     };
     let killed = group.stop(&mut stop.signals).await;
     let late = killed.iter().map(|name| format!("{name} did not stop in time and was killed\n"));
-    let whose = if stop.company.is_some() { format!(" of {}", plan.name) } else { String::new() };
-    say(&format!("{}all nodes{whose} stopped\n", late.collect::<String>()));
+    say(&format!("{}{} stopped\n", late.collect::<String>(), stop.nodes(plan)));
     match restore {
         Some(restore) => outcome.map_err(|failure| restore.give_up(plan, has_changed_no_node, failure)),
         None => outcome,
@@ -303,7 +307,7 @@ async fn watch(plan: &Plan, group: &mut Group, stop: &mut Stop<'_>, resumed: Res
     let (mut resize, mut is_resizing) = (pin!(resize::run(plan)), resumed.needs_resize);
     loop {
         tokio::select! {
-            () = stop.next() => return say("\nstopping all nodes; Ctrl-C again kills them\n"),
+            () = stop.next() => return say(&format!("\nstopping {}; Ctrl-C again kills them\n", stop.nodes(plan))),
             event = group.next() => say(&(describe(paint, plan, &event) + "\n")),
             remarks = &mut order, if is_ordering => {
                 is_ordering = false;

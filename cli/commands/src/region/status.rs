@@ -86,7 +86,11 @@ fn row(layout: &Layout, summary: &Summary) -> Vec<String> {
 /// What the table does not show about a region.
 fn remarks(summary: &Summary) -> Vec<String> {
     let Summary { name, state, unreached_by, .. } = summary;
-    let mut lines: Vec<String> = summary.problem.iter().map(|problem| format!("{name}: {problem}")).collect();
+    let named = |problem: &String| match problem.starts_with(&format!("{name} ")) {
+        true => problem.clone(),
+        false => format!("{name}: {problem}"),
+    };
+    let mut lines: Vec<String> = summary.problem.iter().map(named).collect();
     match state {
         State::Unreachable => lines.push(format!("{name} has not answered for {}", duration(summary.silent_ms))),
         State::Refused | State::Linking => {}

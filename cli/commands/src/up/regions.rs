@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //! - A region that still answers is given up only after both backlogs have drained.
-//! - A region that was removed, or that a restore has given up, is declared again only by an entry whose `gone` names
-//!   it. So neither an old manifest nor a restored copy calls the regions of production.
+//! - Once a region was given up, also by a restore, its entry counts only if its `gone` names that cluster. So an old
+//!   manifest neither declares it again nor turns us away from its successor.
 //!
 //! Not here: several regions in one `up` (`several`), and their tokens (`secured`).
 
@@ -167,11 +167,16 @@ fn without_gone(plan: &Plan, declared: &Declaration, layout: &Layout) -> (Declar
         let Some(last) = former().next_back() else { continue };
         let consent = format!("add `gone: {}` to its entry", hex(&last.cluster_id));
         match held {
+            Some(held) if held.address == entry.address && held.cluster_id.is_empty() => {
+                remarks += &format!("region {name} was given up, so only a new cluster can take its place\n");
+            }
             Some(held) if held.address == entry.address => {}
             Some(held) => {
                 declared.addresses.insert(name.clone(), held.address.clone());
-                remarks +=
-                    &format!("region {name} was replaced, and stays at {}. To change that, {consent}\n", held.address);
+                remarks += &format!(
+                    "region {name} was given up, and its successor is called at {}. To change that, {consent}\n",
+                    held.address
+                );
             }
             None => {
                 declared.addresses.remove(name);

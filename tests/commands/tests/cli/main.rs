@@ -29,6 +29,7 @@ mod program;
 mod reach;
 mod redis;
 mod refused_starts;
+mod regions;
 mod resize;
 mod running;
 mod salvage;

@@ -11,7 +11,7 @@ use crate::single::Single;
 const REDIS: &str = "  redis: {databases: [{number: 0, bucket: hits, allow: [Counters]}]}\n";
 
 /// The first line of the reply to an inline command.
-fn ask(address: &str, command: &str) -> Result<String, String> {
+pub fn ask(address: &str, command: &str) -> Result<String, String> {
     let mut stream = TcpStream::connect(address).map_err(|error| format!("{address}: {error}"))?;
     stream.set_read_timeout(Some(SOON)).unwrap();
     stream.write_all(format!("{command}\r\n").as_bytes()).unwrap();

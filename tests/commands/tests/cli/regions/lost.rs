@@ -1,0 +1,149 @@
+//! Follows `docs/regions-lost.md`. The commands are read from that page.
+
+use std::fs;
+
+use driftkv_harness::command::{Outcome, Up, copy, driftkv, free_base_port};
+
+use super::{address, at, cluster, cluster_id, cut, get, linked, put, restart_with, say, sharing, wait_until};
+
+const PAGE: &str = include_str!("../../../../../docs/regions-lost.md");
+
+/// The commands below a heading, with these values for their variables.
+fn commands(heading: &str, variables: &[(&str, &str)]) -> Vec<String> {
+    let section = PAGE.split("\n## ").find(|section| section.starts_with(heading)).expect(heading);
+    let fill = |line: &str| variables.iter().fold(line.to_owned(), |line, (name, value)| line.replace(name, value));
+    section.lines().filter_map(|line| line.strip_prefix("driftkv ")).map(fill).collect()
+}
+
+/// Runs commands that must succeed, and returns the outcome of the last one.
+#[track_caller]
+fn follow(lines: &[String]) -> Outcome {
+    let mut last = None;
+    for line in lines {
+        last = Some(driftkv(&line.split(' ').collect::<Vec<_>>()).ended(0));
+    }
+    last.expect("the section has commands")
+}
+
+fn fill(eu: &Up, us: &Up) {
+    follow(&commands("3. Fill a new region", &[("$EU", &address(eu)), ("$US", &address(us))]));
+}
+
+#[test]
+fn a_lost_region_is_given_up_and_a_new_one_fills_and_the_old_one_is_refused() {
+    let (eu, us) = linked(3);
+    put(&us, "sent", "yes", Some("eu"));
+    put(&us, "deleted", "soon", Some("eu"));
+    say(&us, "counter add -b carts hits 2 --wait-for eu --timeout 50s").ended(0);
+    cut(&us, "eu");
+    put(&us, "unsent", "lost", None);
+    let (id, port, home) = (cluster_id(&us), us.base_port, address(&eu));
+    let (_, _, disks) = us.stop();
+
+    wait_until(&eu, "unreachable");
+    follow(&commands("1. Move the clients", &[("$EU", &home)])).shows(&["unreachable", &id]);
+    put(&eu, "meanwhile", "here", None);
+    say(&eu, "delete -b carts deleted").ended(0);
+    let give_up = commands("2. Give the region up", &[("$EU", &home), ("$ID", &id)]);
+    follow(&give_up).shows(&["are lost"]);
+
+    let new = cluster(3, "");
+    fill(&eu, &new);
+    let held = |up| ["sent", "meanwhile", "deleted", "unsent"].map(|key| get(up, key));
+    let expected = [Some("yes".to_owned()), Some("here".to_owned()), None, None];
+    assert_eq!(held(&new), expected);
+    assert_eq!(say(&new, "counter get -b carts hits").ended(0).text(), "2\n");
+    follow(&give_up).shows(&["given up already"]);
+
+    let old = Up::start_in(disks, port);
+    wait_until(&old, "refused");
+    say(&old, "region wait eu").ended(1).reports(&["eu is refused"]);
+    put(&new, "later", "too", Some("eu"));
+    assert_eq!([held(&eu), held(&new)], [expected.clone(), expected]);
+    assert_eq!(get(&old, "later"), None);
+}
+
+#[test]
+fn a_manifest_gives_a_region_up_and_last_months_manifest_does_not_undo_that() {
+    let (eu, us) = linked(1);
+    let (id, last_month) = (cluster_id(&us), sharing("eu", "us", &at(&us)));
+    let new = Up::start(&sharing("us", "eu", &at(&eu)));
+    put(&us, "ada", "tea", None);
+    let eu = restart_with(eu, &sharing("eu", "us", &format!("{}, gone: '{id}'", at(&new))));
+    eu.wait_for_line(&format!("cluster {id}, is given up"));
+    say(&eu, "region wait us").ended(0);
+    assert_eq!(get(&new, "ada").as_deref(), Some("tea"));
+
+    let eu = restart_with(eu, &last_month);
+    eu.wait_for_line("its successor is called at");
+    assert_eq!(wait_until(&eu, "current")["clusterId"], cluster_id(&new));
+    put(&eu, "bob", "milk", Some("us"));
+    assert_eq!([get(&new, "bob"), get(&us, "bob")], [Some("milk".to_owned()), None]);
+}
+
+#[test]
+fn after_a_disaster_one_region_is_restored_and_a_new_one_fills_from_it() {
+    let (eu, us) = linked(1);
+    put(&us, "ada", "tea", Some("eu"));
+    say(&eu, "backup hold").ended(0);
+    let ((_, _, disks), backup) = (eu.stop(), tempfile::tempdir().unwrap());
+    drop(us);
+    copy(&disks.path().join(".driftkv"), &backup.path().join(".driftkv"));
+    fs::copy(disks.path().join("cluster.yaml"), backup.path().join("cluster.yaml")).unwrap();
+
+    let eu = Up::start_with(backup, free_base_port(), &["--restore"]);
+    say(&eu, "region status").shows(&["given up: us"]);
+    let us = cluster(1, "");
+    fill(&eu, &us);
+    assert_eq!(get(&us, "ada").as_deref(), Some("tea"));
+}
+
+#[test]
+fn a_live_cluster_moves_elsewhere_and_loses_nothing() {
+    let (old, new) = (cluster(3, ""), cluster(1, ""));
+    put(&old, "before", "1", None);
+    let variables = [("$OLD", address(&old)), ("$NEW", address(&new)), ("$ID", cluster_id(&old))];
+    let steps =
+        commands("Move a cluster elsewhere", &variables.each_ref().map(|(name, value)| (*name, value.as_str())));
+    let (link, give_up) = steps.split_at(3);
+    follow(link);
+    assert_eq!(get(&new, "before").as_deref(), Some("1"));
+
+    // The delay keeps the last write on its way when the old cluster is given up.
+    let slow = b"{for: 10m, faults: [{kind: region-delay, region: new, mean: 400ms}]}";
+    old.driftkv_reading(&["chaos", "apply", "-f", "-"], slow).ended(0);
+    say(&new, "counter add -b carts hits 2").ended(0);
+    say(&old, "counter add -b carts hits 3").ended(0);
+    follow(give_up).shows(&["both backlogs had drained"]);
+    drop(old);
+    assert_eq!(say(&new, "counter get -b carts hits").ended(0).text(), "5\n");
+}
+
+#[test]
+fn one_of_three_regions_is_given_up_in_both_others_and_its_successor_joins_them() {
+    let add = |(own, up): (&str, &Up), (name, other): (&str, &Up)| {
+        say(up, &format!("region add {name} {} --as {own} -b carts", address(other))).ended(0);
+    };
+    let (eu, us) = linked(1);
+    let join = |asia: &Up| {
+        // The newcomer names both others before either of them names it.
+        [("eu", &eu), ("us", &us)].into_iter().for_each(|known| add(("asia", asia), known));
+        [("eu", &eu), ("us", &us)].into_iter().for_each(|known| add(known, ("asia", asia)));
+        for (up, other) in [(&eu, "asia"), (&us, "asia"), (asia, "eu"), (asia, "us")] {
+            say(up, &format!("region wait {other}")).ended(0);
+        }
+    };
+    let asia = cluster(1, "");
+    join(&asia);
+    put(&asia, "ada", "tea", Some("eu,us"));
+    let id = cluster_id(&asia);
+    drop(asia);
+    for up in [&eu, &us] {
+        wait_until(up, "unreachable");
+        follow(&[format!("region remove asia --cluster-id {id} --endpoint {}", address(up))]);
+    }
+    put(&us, "bob", "milk", Some("eu"));
+    let asia = cluster(1, "");
+    join(&asia);
+    assert_eq!([get(&asia, "ada"), get(&asia, "bob")], ["tea", "milk"].map(|value| Some(value.to_owned())));
+}
