@@ -1,10 +1,12 @@
 //! Runs kubectl and helm as a person would, and waits for conditions with a deadline.
 
+use std::cell::Cell;
 use std::io::Write;
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use ::kube::config::{Config, KubeConfigOptions, Kubeconfig};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 use tonic::codegen::http::Request;
@@ -22,6 +24,32 @@ static API: LazyLock<(Runtime, ::kube::Client)> = LazyLock::new(|| {
     (runtime, client)
 });
 
+/// The same for the second Kubernetes.
+static SECOND_API: LazyLock<::kube::Client> = LazyLock::new(|| {
+    let file = Kubeconfig::read_from(second().expect("a second Kubernetes")).expect("its kubeconfig");
+    API.0.block_on(async {
+        let config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await;
+        config.expect("its kubeconfig").try_into().expect("a client")
+    })
+});
+
+thread_local! {
+    static IS_IN_SECOND: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The kubeconfig of the second Kubernetes, which only `tests/e2e/run --regions` starts.
+pub fn second() -> Option<String> {
+    std::env::var("E2E_SECOND_KUBECONFIG").ok()
+}
+
+/// Has all programs and looks of `act` go to the second Kubernetes. After a panic, the report of the failure does too.
+pub fn in_second<T>(act: impl FnOnce() -> T) -> T {
+    IS_IN_SECOND.set(true);
+    let outcome = act();
+    IS_IN_SECOND.set(false);
+    outcome
+}
+
 /// The result of a command.
 #[derive(Debug)]
 pub struct Said {
@@ -37,6 +65,7 @@ pub fn run(program: &str, words: &[&str], input: &str) -> Said {
 
 /// Like [`run`], for a prepared command. Also returns its exit code, or -1 if a signal ended it.
 pub fn run_command(command: &mut Command, input: &str) -> (i32, Said) {
+    command.envs(second().filter(|_| IS_IN_SECOND.get()).map(|file| ("KUBECONFIG", file)));
     let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = piped.spawn().unwrap_or_else(|error| panic!("it cannot be run: {error}: {command:?}"));
     // A program that fails early does not read its input.
@@ -90,7 +119,7 @@ pub fn list(words: &[&str]) -> Vec<Value> {
 /// Like [`get`], for a path of the API. Use it for what is asked again and again, because each
 /// start of kubectl takes processor time from the cluster under test.
 pub fn look(path: &str) -> Option<Value> {
-    let (runtime, client) = &*API;
+    let (runtime, client) = (&API.0, if IS_IN_SECOND.get() { &*SECOND_API } else { &API.1 });
     let ask = || match runtime.block_on(client.request(Request::get(path).body(Vec::new()).expect("a path"))) {
         Err(::kube::Error::Api(refusal)) if refusal.code == 404 => Ok(None),
         answer => answer.map(Some),

@@ -42,7 +42,8 @@ fn main() -> ExitCode {
     let released = if scenarios::released::folder().is_some() { scenarios::RELEASED } else { &[] };
     let csi = if std::env::var_os("E2E_CSI").is_some() { scenarios::CSI } else { &[] };
     let closed = if std::env::var_os("E2E_CLOSED").is_some() { scenarios::CLOSED } else { &[] };
-    let [alone, beside] = [[scenarios::ALONE, released, csi, closed].concat(), scenarios::SIDE_BY_SIDE.to_vec()]
+    let apart = if kube::second().is_some() { scenarios::APART } else { &[] };
+    let [alone, beside] = [[scenarios::ALONE, released, csi, closed, apart].concat(), scenarios::SIDE_BY_SIDE.to_vec()]
         .map(|all| all.into_iter().filter(|(name, _)| is_chosen(name)).collect::<Vec<_>>());
     if alone.is_empty() && beside.is_empty() {
         eprintln!(

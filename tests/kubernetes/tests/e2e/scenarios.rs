@@ -18,6 +18,7 @@ mod members;
 mod notes;
 mod plugin;
 mod reaping;
+mod regions;
 pub mod released;
 mod restorable;
 mod s3;
@@ -67,12 +68,17 @@ pub const CLOSED: &[(&str, Scenario)] = &[
     ("keys: shrunk, opened, and grown on the claim that was left", credentials::grown_on_an_old_claim),
 ];
 
+/// The scenario that needs the second Kubernetes of `tests/e2e/run --regions`, and ends it.
+pub const APART: &[(&str, Scenario)] =
+    &[("two Kubernetes clusters: a cut, rollouts, new CAs and a loss", regions::apart::in_two_kubernetes)];
+
 /// The scenarios that keep to their own namespaces. The long ones come first, so that all end at
 /// about the same time.
 pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("chaos: a 2-3 partition in siblings, a pause in hints, a new token", chaos::partition_and_pause),
     ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
     ("a secured cluster: users, plugin, laboratory, backup", secured::used),
+    ("regions in two namespaces: linked, cut and given up", regions::in_two_namespaces),
     ("the shop: no item is lost in a cut and two rollouts", shop::shopping),
     ("Django keeps its sessions in a rolling update", sessions::kept_in_a_rollout),
     ("members: scaling up and down under load", members::scaling),
