@@ -176,6 +176,52 @@ groups:
     annotations:
       summary: "Deleted keys stay on all disks until {{ $labels.namespace }}/{{ $labels.target }} agrees to remove them"
       runbook_url: docs/troubleshooting.md#memberblocks
+  - alert: DriftkvRegionUnreachable
+    expr: >-
+      max by (namespace, service, region) (driftkv_region_reachable) == 0
+      unless max by (namespace, service, region) (driftkv_region_refused) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "No node of {{ $labels.namespace }}/{{ $labels.service }} reaches the region {{ $labels.region }}"
+      runbook_url: docs/troubleshooting.md#regionunreachable
+  - alert: DriftkvRegionRefused
+    expr: max by (namespace, service, region) (driftkv_region_refused) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The region {{ $labels.region }} answers {{ $labels.namespace }}/{{ $labels.service }}, but nothing is exchanged; the condition Shared says why"
+      runbook_url: docs/troubleshooting.md#regionrefused
+  - alert: DriftkvRegionLags
+    expr: >-
+      max by (namespace, service, region) (driftkv_region_lag_seconds) > 60
+      and max by (namespace, service, region) (driftkv_region_reachable) == 1
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "Writes of {{ $labels.namespace }}/{{ $labels.service }} have waited {{ $value | humanizeDuration }} for the region {{ $labels.region }}"
+      runbook_url: docs/troubleshooting.md#regionbehind
+  # The next two divide the room that is left by the growth of the last half hour, and fire below a week.
+  - alert: DriftkvRegionAwayDiskFills
+    expr: >-
+      clamp_min(max by (namespace, pod) (driftkv_disk_bytes{state="free"}) - max by (namespace, pod) (driftkv_disk_bytes{state="reserved"}), 0)
+      / (sum by (namespace, pod) (deriv(driftkv_log_bytes{state="live"}[30m])) > 0) < 7 * 86400
+      and max by (namespace, pod) (driftkv_region_linked == 1 and (driftkv_region_reachable == 0 or driftkv_region_refused == 1))
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "While a region is away, the disk of {{ $labels.namespace }}/{{ $labels.pod }} lasts for {{ $value | humanizeDuration }}"
+      runbook_url: docs/troubleshooting.md#a-region-is-away-and-room-runs-out
+  - alert: DriftkvRegionAwayIndexFills
+    expr: >-
+      clamp_min(0.9 * max by (namespace, pod) (driftkv_index_bytes{state="limit"} > 0) - max by (namespace, pod) (driftkv_index_bytes{state="used"}), 0)
+      / (sum by (namespace, pod) (deriv(driftkv_index_bytes{state="used"}[30m])) > 0) < 7 * 86400
+      and max by (namespace, pod) (driftkv_region_linked == 1 and (driftkv_region_reachable == 0 or driftkv_region_refused == 1))
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "While a region is away, the index of {{ $labels.namespace }}/{{ $labels.pod }} takes new keys for {{ $value | humanizeDuration }}"
+      runbook_url: docs/troubleshooting.md#a-region-is-away-and-room-runs-out
   - alert: DriftkvBackupHoldLasts
     expr: max by (namespace, pod) (driftkv_backup_hold) > 0
     for: 1h
