@@ -378,6 +378,8 @@ pub enum Bug {
     OnlyCoordinatorNotes,
     /// A confirmation ends a pending key that has changed since (Regions).
     ConfirmationEndsNewerState,
+    /// A full sync offers the keys of all buckets (Regions).
+    EveryBucketOffered,
     /// A new link begins no full sync (Regions).
     NoFullSyncAtLink,
     /// A new reader begins no full sync (Regions).

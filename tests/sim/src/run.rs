@@ -12,6 +12,7 @@ use driftkv_core::time::Time;
 use crate::invariants::redis::RedisCounts;
 use crate::invariants::values::ValueCounts;
 use crate::invariants::{Breach, Invariant, Judge};
+use crate::regions::{self, RegionCounts};
 use crate::trace::Trace;
 use crate::world::{World, layout};
 
@@ -35,6 +36,7 @@ mod shape;
 mod stale_copies;
 use churn::Churn;
 use clients::Clients;
+pub(crate) use converge::is_reapable;
 use damage::Damage;
 use faults::Faults;
 pub(crate) use forger::FORGED;
@@ -67,12 +69,22 @@ pub enum Mode {
     Maps,
     /// With Redis keys under the same faults, and in rollouts without any.
     Redis,
+    /// With two or three regions that share a bucket.
+    Regions,
 }
 
 impl Mode {
     /// All of them.
-    pub const ALL: [Mode; 7] =
-        [Mode::Leaderless, Mode::Leader, Mode::Members, Mode::Reaping, Mode::Copies, Mode::Maps, Mode::Redis];
+    pub const ALL: [Mode; 8] = [
+        Mode::Leaderless,
+        Mode::Leader,
+        Mode::Members,
+        Mode::Reaping,
+        Mode::Copies,
+        Mode::Maps,
+        Mode::Redis,
+        Mode::Regions,
+    ];
 
     /// The value of `MODE` that chooses it.
     pub fn name(self) -> &'static str {
@@ -84,6 +96,7 @@ impl Mode {
             Mode::Copies => "copies",
             Mode::Maps => "maps",
             Mode::Redis => "redis",
+            Mode::Regions => "regions",
         }
     }
 }
@@ -127,6 +140,8 @@ pub struct Counts {
     pub values: ValueCounts,
     /// What happened to Redis keys.
     pub redis: RedisCounts,
+    /// What happened between regions.
+    pub regions: RegionCounts,
     /// Records that were damaged, healed from one copy, merged and given up, and lost hints and groups
     /// of dedup records.
     pub damage: [usize; 6],
@@ -136,7 +151,8 @@ pub struct Counts {
 
 impl Counts {
     /// Adds the numbers of another run.
-    pub fn add(&mut self, other: Counts) {
+    pub fn add(&mut self, mut other: Counts) {
+        self.regions.all().zip(other.regions.all()).for_each(|(sum, more)| *sum += *more);
         self.puts += other.puts;
         self.acknowledged += other.acknowledged;
         self.gets += other.gets;
@@ -197,6 +213,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
         Mode::Copies => Shape::with_stale_copies(seed),
         Mode::Maps => return maps::run(seed, options),
         Mode::Redis => return redis::run(seed, options),
+        Mode::Regions => return regions::run(seed, options),
     };
     let shape = if shape.hides_rollback { shape } else { shape.with_hardships(seed) };
     if shape.is_leader_mode {

@@ -39,6 +39,8 @@ struct Agreement {
     theirs: Vec<(RegionId, u64)>,
     /// The time with which this region has last dropped the state.
     dropped: Option<u64>,
+    /// The regions that have asked for the grant of this one since its last round.
+    waiting: Vec<RegionId>,
 }
 
 /// What a round knew of a shared key when it began.
@@ -108,6 +110,7 @@ impl Agreements {
             let agreement = self.entry(&candidate, sharers_hash);
             let by_now = agreement.earliest(shared, &candidate.key, candidate.expires_ms);
             let drops_by_ms = if planted(Bug::GrantDuringRound) { by_now } else { drops_by_ms };
+            agreement.waiting.clear();
             (agreement.own, agreement.dropped) = (agreement.own.max(Some(candidate.expires_ms)), drops_by_ms);
             for region in shared.partners_of(&candidate.key) {
                 let lacks_yours = agreement.of(region) < Some(candidate.expires_ms);
@@ -129,12 +132,13 @@ impl Agreements {
         drops
     }
 
-    /// Asks for the keys that other regions have granted, and this one could not.
+    /// Asks for the keys for whose grants other regions wait in vain. It asks only once for each of their grants, because
+    /// a state that crosses defeats further rounds.
     fn ask_for_keys(&mut self, shared: &mut Shared, failed: BTreeMap<Key, Plan>) {
         let mut wanted: BTreeMap<RegionId, BTreeSet<u64>> = BTreeMap::new();
         for Plan { candidate, sharers_hash, .. } in failed.into_values().filter(|_| !planted(Bug::StuckKeyNotFetched)) {
-            for (region, _) in &self.entry(&candidate, sharers_hash).theirs {
-                wanted.entry(*region).or_default().insert((candidate.key.position() >> 64) as u64);
+            for region in self.entry(&candidate, sharers_hash).waiting.drain(..) {
+                wanted.entry(region).or_default().insert((candidate.key.position() >> 64) as u64);
             }
         }
         for (region, positions) in wanted {
@@ -162,6 +166,8 @@ impl Reaping {
             let has_granted = agreement.own >= Some(candidate.expires_ms);
             if has_granted && lacks_yours {
                 answers.push(Grant { candidate: candidate.clone(), sharers_hash: ours, lacks_yours: false });
+            } else if lacks_yours && !agreement.waiting.contains(&region) {
+                agreement.waiting.push(region);
             }
             let may_drop_more = agreement.earliest(shared, key, candidate.expires_ms) > agreement.dropped;
             if if has_granted { may_drop_more } else { is_old_enough || self.pauses.has(key) } {

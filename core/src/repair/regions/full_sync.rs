@@ -12,6 +12,7 @@ use super::backlog::{Class, Form, Pending, clock, from_wall_ms, to_wall_ms};
 use super::partner::{Partner, sender_of};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::id::{PartitionId, RegionId};
+use crate::base::planted::{Bug, planted};
 use crate::base::store::{Pair, RecordId, Space, Store};
 use crate::base::time::Time;
 use crate::data::index::{positions, visit};
@@ -185,7 +186,7 @@ impl Partner {
         self.syncs.was_filling |= sync.is_first;
         let next = visit(store, sync.cursor.max(first)..=last, |entry| {
             cost += 1;
-            if self.labels.contains(&entry.id.label) {
+            if self.labels.contains(&entry.id.label) || planted(Bug::EveryBucketOffered) {
                 cost += KEY_COST;
                 self.note_synced(entry.id, Pending::new(since, class, Form::Hash));
             }

@@ -183,8 +183,27 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
     (Bug::PartPassesDamage, Invariant::CopiesAreKept, Mode::Members),
 ];
 
+/// The same between regions.
+const REGIONS: &[(Bug, Invariant)] = &[
+    (Bug::OnlyCoordinatorNotes, Invariant::RegionsConverge),
+    (Bug::ConfirmationEndsNewerState, Invariant::RegionsConverge),
+    (Bug::EveryBucketOffered, Invariant::OnlySharedKeysLeave),
+    (Bug::NoFullSyncAtLink, Invariant::RegionsConverge),
+    (Bug::NoFullSyncAfterMove, Invariant::RegionsConverge),
+    (Bug::FullBacklogForgets, Invariant::RegionsConverge),
+    (Bug::LostBacklogIgnored, Invariant::RegionsConverge),
+    (Bug::NoRelay, Invariant::RegionsConverge),
+    (Bug::MergeNeverSentBack, Invariant::RegionsConverge),
+    (Bug::WaitEndsAtOnce, Invariant::WaitsAreTrue),
+    (Bug::ReapsAlone, Invariant::NothingIsRevived),
+    (Bug::OwnExpiryCounts, Invariant::ExpiriesAreKept),
+    (Bug::StaleTokenTaken, Invariant::NothingIsRevived),
+    (Bug::NewTokenOnOldState, Invariant::NothingIsRevived),
+    (Bug::StuckKeyNotFetched, Invariant::RegionsConverge),
+];
+
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 56] = [
+const SCRIPTED: [(Bug, Invariant, &str); 67] = [
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
     (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_does_not_lose_its_ttl"),
     (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
@@ -245,6 +264,17 @@ const SCRIPTED: [(Bug, Invariant, &str); 56] = [
     (Bug::CombinedActorCountStartsAnew, Invariant::RemovedForGood, "a_reader_removes_between_grant_and_drop"),
     (Bug::CombiningForgetsWriters, Invariant::CountedOnce, "a_reader_counts_between_grant_and_drop"),
     (Bug::ForgetsWritersWithDots, Invariant::RemovedForGood, "a_reader_misses_the_end_of_a_baseline"),
+    (Bug::GrantDuringRound, Invariant::NothingIsRevived, "a_region_grants_while_the_round_of_another_runs"),
+    (Bug::TokenAtAnyProcess, Invariant::NothingIsRevived, "an_old_state_reaches_a_new_member"),
+    (Bug::TokenUnconfirmed, Invariant::NothingIsRevived, "a_node_that_was_declared_lost_reaches_another_region"),
+    (Bug::GrantOfOtherSharers, Invariant::CountedOnce, "only_one_region_has_given_a_third_up"),
+    (Bug::ForeignStateAsHint, Invariant::ChangesStay, "a_fallback_removes_a_counter_that_another_region_has_combined"),
+    (Bug::SharedProvisionalsJoin, Invariant::CountedOnce, "a_retry_grows_old_in_another_region"),
+    (Bug::LostRecordNotFetched, Invariant::DamageHeals, "the_only_copy_in_a_region_is_damaged"),
+    (Bug::RestoreKeepsLinks, Invariant::NothingIsRevived, "a_region_is_set_back_to_its_backup"),
+    (Bug::OldRegionJoins, Invariant::NothingIsRevived, "a_region_that_was_given_up_meets_a_stranger"),
+    (Bug::RestoredIsNewcomer, Invariant::NothingIsRevived, "a_restored_region_meets_a_stranger"),
+    (Bug::NewcomerStartsEarly, Invariant::NothingIsRevived, "a_newcomer_stands_between_regions_that_have_parted"),
 ];
 
 /// Seeds that catch the bugs which take long to find. A change of the protocols may spoil one. The search then
@@ -293,6 +323,7 @@ fn all() -> impl Iterator<Item = (Bug, Invariant)> {
         .chain(PLANTED)
         .chain(MAPS)
         .chain(REDIS)
+        .chain(REGIONS.iter().copied())
         .chain(WATCHING)
         .chain(damage)
         .chain(scripted)
@@ -327,6 +358,7 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
     let mode = match invariant {
         _ if MAPS.contains(&(bug, invariant)) => Mode::Maps,
         _ if REDIS.contains(&(bug, invariant)) => Mode::Redis,
+        _ if REGIONS.contains(&(bug, invariant)) => Mode::Regions,
         _ if REAPING.contains(&(bug, invariant)) || has_watches => Mode::Reaping,
         _ if COPYING.contains(&(bug, invariant)) => Mode::Copies,
         _ if MOVING.contains(&(bug, invariant)) => Mode::Members,

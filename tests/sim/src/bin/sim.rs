@@ -1,7 +1,7 @@
 //! `make sim SEEDS=20000 [FIRST=N]` runs many seeds on all cores. `make sim SEED=7 TRACE=1` replays
 //! one seed with its trace. `MODE=leader` runs clusters with a leader, `MODE=members` those whose
 //! members change, `MODE=reaping` those that reap within a run, `MODE=copies` those whose disks are copied,
-//! `MODE=maps` those with maps, and `MODE=redis` those with Redis keys.
+//! `MODE=maps` those with maps, `MODE=redis` those with Redis keys, and `MODE=regions` several that share a bucket.
 //! `make sim SCENE=NAME TRACE=1` plays one of the scripts.
 //! `DAMAGE=1` adds damaged records, hints and dedup records to any mode, and `WATCHES=1` clients that watch.
 use std::env;
@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use driftkv_sim::invariants::redis::RedisCounts;
 use driftkv_sim::invariants::values::ValueCounts;
+use driftkv_sim::regions::RegionCounts;
 use driftkv_sim::run::{Counts, Mode, Options, Outcome, check_with, run, scenes};
 
 #[global_allocator]
@@ -79,9 +80,13 @@ fn show_requests(counts: Counts) -> String {
         restored,
         values,
         redis,
+        regions,
         damage: _,
         watches: _,
     } = counts;
+    if regions != RegionCounts::default() {
+        return regions.to_string();
+    }
     if values != ValueCounts::default() || redis != RedisCounts::default() {
         let values = if redis == RedisCounts::default() { values.to_string() } else { redis.to_string() };
         return format!(

@@ -1,0 +1,311 @@
+//! Judges what the disks and the clients of all regions see. It knows nothing of backlogs, grants or tokens.
+//!
+//! Each increment of a counter has a power of four of its own, so a count says how often it has each one.
+//! A write is *sure* if it was acknowledged in a cluster that is still wanted at the end.
+
+use std::collections::BTreeMap;
+
+use driftkv_core::causality::{Dot, Kind, Part, Payload, State};
+use driftkv_core::effect::{Failure, Put, Reply};
+use driftkv_core::id::{Key, RequestId};
+use driftkv_core::layout::Layout;
+use driftkv_core::map::{self, Change, Content, Edit, Entry, Update};
+use driftkv_core::message::RegionRequest;
+use driftkv_core::redis;
+use driftkv_core::store::Space;
+
+use super::clients::{COUNTED, HITS, RETRIED, local_key};
+use crate::facts::{hides, state_of};
+use crate::invariants::redis::model::number;
+use crate::invariants::{Breach, Invariant};
+use crate::trace;
+use crate::world::disk::Write;
+use crate::world::incarnation;
+
+/// How often the interesting things have happened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RegionCounts {
+    /// Writes that were acknowledged, and of these the ones that have waited for another region.
+    pub writes: [usize; 2],
+    /// States that have crossed.
+    pub states: usize,
+    /// Shared records that were reaped, and that lost writers and stayed.
+    pub reaped: [usize; 2],
+    /// Watches that have reported a change.
+    pub watches: usize,
+    /// Changes of members, lost disks, damaged entries, regions that were lost, and restores.
+    pub events: [usize; 5],
+}
+
+impl RegionCounts {
+    /// All numbers, in the order of the fields.
+    pub fn all(&mut self) -> impl Iterator<Item = &mut usize> {
+        let singles = [&mut self.states].into_iter().chain(&mut self.reaped).chain([&mut self.watches]);
+        self.writes.iter_mut().chain(singles).chain(&mut self.events)
+    }
+}
+
+impl std::fmt::Display for RegionCounts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let RegionCounts { writes: [writes, waits], states, reaped: [removed, thinned], watches, events } = self;
+        let [moves, disks, damaged, lost, restores] = events;
+        write!(
+            f,
+            "{writes} writes acknowledged, {waits} of them by another region too; {states} states crossed; {removed} shared records reaped, {thinned} thinned; {watches} watches reported a change; {moves} changes of members, {disks} disks lost, {damaged} entries damaged, {lost} regions lost, {restores} restores"
+        )
+    }
+}
+
+/// A member that has made a commit.
+pub struct Site<'a> {
+    pub node: usize,
+    pub cluster: usize,
+    pub layout: &'a Layout,
+    /// Its cluster and those that it has linked.
+    pub sharers: Vec<usize>,
+    /// The slowest clock of these.
+    pub wall_ms: u64,
+}
+
+#[derive(Debug)]
+struct Sent {
+    key: Key,
+    /// The counter that it adds to, and how much.
+    adds: Option<(&'static str, i64)>,
+    removes_counter: bool,
+    /// The clusters that have acknowledged it.
+    acknowledged: Vec<usize>,
+    /// The first state on a disk that has shown it.
+    minted: Option<State>,
+}
+
+/// Everything that is known of a run.
+#[derive(Debug, Default)]
+pub struct Oracle {
+    pub breaches: Vec<Breach>,
+    pub counts: RegionCounts,
+    only: Option<Invariant>,
+    writes: BTreeMap<RequestId, Sent>,
+    /// For each token of a write, its request and its cluster.
+    asked: BTreeMap<u64, (RequestId, usize)>,
+    /// The merge of all states that were ever on the disks of a cluster.
+    seen: BTreeMap<(usize, Key), State>,
+    /// The merge of the states that a cluster or its partners have reaped. What that covers must never show there again.
+    buried: BTreeMap<(usize, Key), State>,
+    /// The increments in each per-actor count of the counter that may be removed.
+    actor_counts: BTreeMap<Dot, i64>,
+}
+
+impl Oracle {
+    pub fn new(only: Option<Invariant>) -> Oracle {
+        Oracle { only, ..Oracle::default() }
+    }
+
+    pub fn breach(&mut self, invariant: Invariant, what: String) {
+        self.breaches.extend(self.only.is_none_or(|only| only == invariant).then_some(Breach { invariant, what }));
+    }
+
+    pub fn asked(&mut self, token: u64, cluster: usize, put: &Put, adds: Option<(&'static str, i64)>) {
+        self.asked.insert(token, (put.request, cluster));
+        let removal = Update::Changes(vec![Change { name: COUNTED.into(), edit: Edit::Remove }]);
+        let removes_counter = put.value == Some(removal.encode());
+        self.writes.entry(put.request).or_insert(Sent {
+            key: put.key.clone(),
+            adds,
+            removes_counter,
+            acknowledged: Vec::new(),
+            minted: None,
+        });
+    }
+
+    pub fn replied(&mut self, token: u64, outcome: &Result<Reply, Failure>) {
+        if let Some((request, cluster)) = self.asked.remove(&token).filter(|_| outcome.is_ok()) {
+            self.counts.writes[0] += 1;
+            self.writes.entry(request).and_modify(|sent| sent.acknowledged.push(cluster));
+        }
+        if let Ok(Reply::Map { entries, .. }) = outcome {
+            self.check_digits(count_of(entries, COUNTED), || format!("client {token}"));
+        }
+    }
+
+    /// A client has heard that `cluster` has its write too.
+    pub fn delivered(&mut self, request: RequestId, cluster: usize) {
+        self.counts.writes[1] += 1;
+        let Some(sent) = self.writes.get_mut(&request) else { return };
+        sent.acknowledged.push(cluster);
+        let seen = self.seen.get(&(cluster, sent.key.clone()));
+        let missing = own_dots(sent, request).map(|(dot, _)| dot).find(|dot| seen.is_none_or(|seen| !seen.knows(*dot)));
+        if let Some(dot) = missing {
+            self.breach(
+                Invariant::WaitsAreTrue,
+                format!("a wait ends, but cluster {cluster} lacks {}", trace::dot(dot)),
+            );
+        }
+    }
+
+    pub fn crosses(&mut self, node: usize, request: &RegionRequest) {
+        let is_local = |position: u64| position == (local_key().position() >> 64) as u64;
+        let leaks = match request {
+            RegionRequest::Offer(records) => records.iter().any(|record| is_local(record.position)),
+            RegionRequest::Want(positions) => positions.iter().copied().any(is_local),
+            RegionRequest::Grants(grants) => grants.iter().any(|grant| grant.candidate.key == local_key()),
+            RegionRequest::States { states, .. } => {
+                self.counts.states += states.len();
+                states.iter().any(|(key, _)| *key == local_key())
+            }
+            RegionRequest::Greet(_) | RegionRequest::Note(_) => false,
+        };
+        if leaks {
+            self.breach(Invariant::OnlySharedKeysLeave, format!("n{node} names a local key in {request:?}"));
+        }
+    }
+
+    /// `cluster` now stands for what these others have reaped.
+    pub fn linked(&mut self, cluster: usize, partners: &[usize]) {
+        let theirs = self.buried.iter().filter(|((of, key), _)| partners.contains(of) && *key != local_key());
+        for (key, state) in theirs.map(|((_, key), state)| (key.clone(), state.clone())).collect::<Vec<_>>() {
+            self.buried.entry((cluster, key)).or_default().merge(&state);
+        }
+    }
+
+    pub fn wrote(&mut self, site: &Site, writes: &[Write]) {
+        for write in writes {
+            let new = state_of(write.space, &write.key, write.new.as_ref());
+            if let Some((key, new)) = &new {
+                self.check_stored(site, key, new);
+            }
+            if write.space == Space::Data
+                && !write.was_damaged
+                && let Some((key, old)) = state_of(write.space, &write.key, write.old.as_ref())
+            {
+                self.note_drop(site, &key, &old, &new.map(|(_, new)| new).unwrap_or_default());
+            }
+        }
+    }
+
+    fn check_stored(&mut self, site: &Site, key: &Key, state: &State) {
+        let buried = self.buried.get(&(site.cluster, key.clone()));
+        let is_back =
+            |(dot, payload): &(Dot, &Payload)| payload.value.is_some() && buried.is_some_and(|it| hides(it, *dot));
+        if let Some((dot, _)) = state.dots().find(is_back) {
+            let what = format!("{} of {:?} is back on n{}, after it was reaped", trace::dot(dot), key.key(), site.node);
+            self.breach(Invariant::NothingIsRevived, what);
+        }
+        if key.is_map() {
+            let count = count_of(&map::entries(state, site.wall_ms), COUNTED);
+            self.check_digits(count, || format!("n{} with {}", site.node, trace::state(state)));
+        }
+    }
+
+    fn check_digits(&mut self, count: i64, who: impl FnOnce() -> String) {
+        if count & !0x1555_5555_5555_5555 != 0 {
+            self.breach(Invariant::CountedOnce, format!("{} counts an increment twice: {count:#x}", who()));
+        }
+    }
+
+    /// A reader that forgets a writer has reaped.
+    fn note_drop(&mut self, site: &Site, key: &Key, old: &State, new: &State) {
+        let row = site.layout.row(key.partition(site.layout.partitions));
+        let is_reader = row.iter().any(|slot| slot.reader() == Some(incarnation(site.node)));
+        if !is_reader || old.context().0.into_keys().all(|writer| new.top(writer) > 0) {
+            return;
+        }
+        let sharers = if *key == local_key() { &[site.cluster][..] } else { &site.sharers };
+        self.counts.reaped[usize::from(!new.is_empty())] += usize::from(sharers.len() > 1);
+        for cluster in sharers {
+            self.buried.entry((*cluster, key.clone())).or_default().merge(old);
+        }
+        let lacks = |entry: &&Entry| entry.name != RETRIED && !map::entries(new, site.wall_ms).contains(entry);
+        if let Some(entry) = key.is_map().then(|| map::entries(old, site.wall_ms)).iter().flatten().find(lacks) {
+            let what = format!("n{} reaps {entry:?}, although a region's clock shows {}", site.node, site.wall_ms);
+            self.breach(Invariant::ExpiriesAreKept, what);
+        }
+    }
+
+    pub fn synced(&mut self, cluster: usize, durable: &[Write]) {
+        for (key, state) in durable.iter().filter_map(|write| state_of(write.space, &write.key, write.new.as_ref())) {
+            for (dot, payload) in state.dots() {
+                if let Some(sent) = self.writes.get_mut(&payload.request) {
+                    sent.minted.get_or_insert_with(|| state.clone());
+                }
+                if let Some(Part::ActorCount(sum)) =
+                    payload.item().filter(|item| item.name == COUNTED).map(|item| item.part)
+                {
+                    self.actor_counts.insert(dot, sum.total);
+                }
+            }
+            self.seen.entry((cluster, key)).or_default().merge(&state);
+        }
+    }
+
+    /// The increments that a remove has seen.
+    fn removed_by(&self, sent: &Sent) -> i64 {
+        let Some(minted) = sent.minted.as_ref().filter(|_| sent.removes_counter) else { return 0 };
+        self.actor_counts.iter().filter(|(dot, _)| minted.knows(**dot)).fold(0, |seen, (_, total)| seen | total)
+    }
+
+    /// Judges the state on which the `wanted` clusters have agreed.
+    pub fn ended(&mut self, key: &Key, last: &State, wanted: &[usize], wall_ms: u64) {
+        let mut all = State::default();
+        for (_, state) in self.seen.iter().filter(|((_, of), _)| of == key) {
+            all.merge(state);
+        }
+        let is_sure = |sent: &Sent| sent.acknowledged.iter().any(|cluster| wanted.contains(cluster));
+        let mut broken = Vec::new();
+        for (request, sent) in self.writes.iter().filter(|(_, sent)| sent.key == *key) {
+            let counted =
+                sent.adds.map(|(name, amount)| (name, amount, count_in(key, last, name, wall_ms) / amount % 4));
+            if let Some((name, amount, times)) = counted {
+                // A retry is only recognised while the region of its first attempt remembers that.
+                let is_remembered = name != RETRIED || self.counts.events[1..].iter().all(|count| *count == 0);
+                let is_removed =
+                    name == COUNTED && self.writes.values().any(|other| self.removed_by(other) & amount != 0);
+                if times > 1 && is_remembered {
+                    broken.push((Invariant::CountedOnce, format!("{amount:#x} counts {times} times in {name:?}")));
+                } else if times == 0 && is_sure(sent) && !is_removed {
+                    broken.push((Invariant::ChangesStay, format!("{amount:#x} is missing in {name:?}")));
+                }
+            }
+            if is_sure(sent) {
+                let back = self.removed_by(sent) & count_in(key, last, COUNTED, wall_ms);
+                broken.extend((back != 0).then(|| (Invariant::RemovedForGood, format!("{back:#x} was removed"))));
+                broken.extend(check_write(sent, *request, last, &all));
+            }
+        }
+        for (invariant, what) in broken {
+            self.breach(invariant, format!("{what}, and {:?} ends as {}", key.key(), trace::state(last)));
+        }
+    }
+}
+
+/// A sure write shows unless some disk has covered it, and nothing shows that it has covered.
+fn check_write(sent: &Sent, request: RequestId, last: &State, all: &State) -> Option<(Invariant, String)> {
+    let minted = sent.minted.as_ref()?;
+    if let Some((dot, _)) = last.dots().find(|(dot, payload)| payload.value.is_some() && hides(minted, *dot)) {
+        return Some((Invariant::DeletedValuesStayAway, format!("{} was replaced", trace::dot(dot))));
+    }
+    let lasts = |payload: &Payload| {
+        let is_field = sent.key.is_map() && matches!(payload.item().map(|item| item.part), Some(Part::Field { .. }));
+        payload.value.is_some() && payload.expires_ms.is_none() && (is_field || payload.kind == Kind::Plain)
+    };
+    let (dot, _) =
+        own_dots(sent, request).find(|(dot, payload)| lasts(payload) && all.shows(*dot) && !last.shows(*dot))?;
+    Some((Invariant::AcknowledgedWritesStay, format!("{} is lost", trace::dot(dot))))
+}
+
+fn own_dots(sent: &Sent, request: RequestId) -> impl Iterator<Item = (Dot, &Payload)> {
+    sent.minted.iter().flat_map(State::dots).filter(move |(_, payload)| payload.request == request)
+}
+
+fn count_of(entries: &[Entry], name: &str) -> i64 {
+    let count = |entry: &Entry| if let Content::Count(count) = entry.content { Some(count) } else { None };
+    entries.iter().filter(|entry| entry.name == name).find_map(count).unwrap_or(0)
+}
+
+fn count_in(key: &Key, state: &State, name: &str, wall_ms: u64) -> i64 {
+    if name != HITS {
+        return count_of(&map::entries(state, wall_ms), name);
+    }
+    let value = redis::read(state, false, wall_ms).value.filter(|_| key.is_redis());
+    value.and_then(|value| number(value.fields.values().next()?)).unwrap_or(0)
+}

@@ -1,0 +1,268 @@
+//! Scripts for the rules between regions that random runs seldom need. Each ends like a random run, and is judged alike.
+
+use driftkv_core::effect::{AdminRequest, Put};
+use driftkv_core::id::Key;
+use driftkv_core::layout::{Member, Order};
+use driftkv_core::map::{self, Content, Edit};
+use driftkv_core::message::{Message, Reap, RegionRequest};
+use driftkv_core::store::{Flaw, Space};
+
+use super::clients::{COUNTED, RETRIED, shared_keys};
+use super::faults::{cut_regions, isolate, recover, restart};
+use super::operator::{back_up, give_up, restore};
+use super::stage::Stage;
+use super::world::Answer;
+use crate::invariants::Invariant;
+use crate::run::{Options, Outcome};
+use crate::world::machine::Machine;
+use crate::world::network::Cut;
+use crate::world::{incarnation, member};
+
+/// The sizes of clusters, as nodes and copies of each key.
+const ONE: (u32, u32) = (1, 1);
+const THREE: (u32, u32) = (3, 3);
+
+/// A name, the regions that share the bucket at the beginning, and a script.
+type Scene = (&'static str, &'static [(u32, u32)], fn(&mut Stage));
+
+macro_rules! scenes {
+    ($($script:ident: $sizes:expr,)*) => { &[$((stringify!($script), &$sizes, $script),)*] };
+}
+
+const SCENES: &[Scene] = scenes![
+    a_region_grants_while_the_round_of_another_runs: [THREE, ONE],
+    an_old_state_reaches_a_new_member: [THREE, ONE],
+    a_node_that_was_declared_lost_reaches_another_region: [THREE, ONE],
+    only_one_region_has_given_a_third_up: [ONE, ONE, ONE],
+    a_fallback_removes_a_counter_that_another_region_has_combined: [ONE, (4, 3)],
+    a_retry_grows_old_in_another_region: [ONE, ONE],
+    the_only_copy_in_a_region_is_damaged: [ONE, ONE],
+    a_region_is_set_back_to_its_backup: [ONE, ONE],
+    a_region_that_was_given_up_meets_a_stranger: [ONE, ONE],
+    a_restored_region_meets_a_stranger: [ONE, ONE],
+    a_newcomer_stands_between_regions_that_have_parted: [ONE, ONE],
+    a_busy_map_goes_through_rollouts_in_two_regions: [THREE, THREE],
+];
+
+/// The names of all scenes.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    SCENES.iter().map(|(name, ..)| *name)
+}
+
+/// Plays the scene with this name, if there is one.
+pub fn play(name: &str, options: Options) -> Option<Outcome> {
+    let (_, sizes, script) = SCENES.iter().find(|(known, ..)| *known == name)?;
+    let mut stage = Stage::new(sizes, options);
+    script(&mut stage);
+    Some(stage.end())
+}
+
+fn plain() -> Key {
+    shared_keys()[0].clone()
+}
+
+fn counter() -> Key {
+    shared_keys()[2].clone()
+}
+
+fn is_states(request: &RegionRequest) -> bool {
+    matches!(request, RegionRequest::States { .. })
+}
+
+fn is_no_greeting(request: &RegionRequest) -> bool {
+    !matches!(request, RegionRequest::Greet(_))
+}
+
+/// The second region reads its old value under the token of the running round, and grants only later.
+fn a_region_grants_while_the_round_of_another_runs(stage: &mut Stage) {
+    stage.world.wan.holds.extend([(1, is_states as fn(&RegionRequest) -> bool), (0, is_no_greeting)]);
+    stage.put(3, &plain());
+    stage.held(1, is_states).into_iter().for_each(|call| stage.deliver(call));
+    stage.world.network.losses.push((0, |message| matches!(message, Message::Reap(Reap::Free { .. }))));
+    stage.delete(0, &plain());
+    stage.pass(250);
+    stage.world.break_streams(|from, _| from == 3);
+    let old = stage.held(1, is_states);
+    stage.world.wan.holds.clear();
+    stage.world.break_streams(|_, _| true);
+    stage.pass(600);
+    stage.world.network.heal();
+    stage.until("the key is reaped", |world| (0..3).all(|node| world.stored(node, &plain()).is_empty()));
+    old.into_iter().for_each(|call| stage.deliver(call));
+}
+
+/// A load balancer hands it to a node that has granted nothing.
+fn an_old_state_reaches_a_new_member(stage: &mut Stage) {
+    stage.world.wan.holds.push((1, is_states));
+    stage.put(3, &plain());
+    let old = stage.held(1, is_states);
+    stage.rest();
+    stage.delete(0, &plain());
+    stage.rest();
+    let newcomer = stage.world.add_host(0, Machine::default());
+    stage.world.propose(0, Order { newcomers: vec![member(newcomer)], ..Order::default() });
+    stage.until("the newcomer is a member", |world| world.members(0).contains(&newcomer));
+    stage.rest();
+    old.into_iter().for_each(|(from, _, call)| stage.deliver((from, newcomer, call)));
+}
+
+/// It has a value pending that the regions have deleted and reaped without it.
+fn a_node_that_was_declared_lost_reaches_another_region(stage: &mut Stage) {
+    cut_regions(&mut stage.world, 0, 1, Cut::Broken);
+    stage.put(2, &plain());
+    isolate(&mut stage.world, 2, Cut::Broken);
+    stage.world.wan.blind.insert(2);
+    stage.world.wan.cuts.clear();
+    let heir = stage.world.add_host(0, Machine::default());
+    isolate(&mut stage.world, 2, Cut::Broken);
+    let newcomers = vec![Member { incarnation: incarnation(heir), ..member(2) }];
+    let order = Order { lost: vec![incarnation(2)], newcomers, accepts_loss: true, ..Order::default() };
+    stage.order(0, |world| world.members(0).contains(&2).then(|| order.clone()));
+    stage.delete(0, &plain());
+    stage.until("the key is reaped", |world| [0, 1, 3].iter().all(|node| world.stored(*node, &plain()).is_empty()));
+    stage.world.wan.blind.clear();
+    stage.pass(2_000);
+}
+
+/// The first region must not combine a per-actor count that the third one continues through the second.
+fn only_one_region_has_given_a_third_up(stage: &mut Stage) {
+    cut_regions(&mut stage.world, 0, 2, Cut::Broken);
+    stage.share(0, &[1]);
+    stage.world.wan.holds.push((1, |request| matches!(request, RegionRequest::Grants(_))));
+    stage.pass(1_000);
+    stage.add(2, COUNTED);
+    stage.add(0, COUNTED);
+    let grants = stage.held(1, |request| matches!(request, RegionRequest::Grants(_)));
+    grants.into_iter().filter(|(_, to, _)| *to == 0).for_each(|call| stage.deliver(call));
+    stage.pass(1_000);
+    stage.add(2, COUNTED);
+    stage.pass(1_000);
+    give_up(&mut stage.world, 2, true);
+}
+
+/// After its region's grant, the fallback gets a late state that has one of two per-actor counts.
+fn a_fallback_removes_a_counter_that_another_region_has_combined(stage: &mut Stage) {
+    let is_grants = |request: &RegionRequest| matches!(request, RegionRequest::Grants(_));
+    stage.world.wan.holds.extend([(0, is_states as fn(&RegionRequest) -> bool), (1, is_no_greeting)]);
+    stage.add(0, COUNTED);
+    stage.held(0, is_states).into_iter().for_each(|call| stage.deliver(call));
+    let owners = stage.world.owners(1, &counter());
+    stage.add(owners[0], COUNTED);
+    let (both, grants) = (stage.held(1, is_states), stage.held(1, is_grants));
+    (1..5).for_each(|node| stage.world.operate(node, AdminRequest::Hold { id: 1, for_ms: 3_000 }));
+    stage.world.break_streams(|from, _| from == 0);
+    let old = stage.held(0, is_states);
+    stage.world.wan.holds.push((0, is_no_greeting));
+    both.into_iter().chain(grants).for_each(|call| stage.deliver(call));
+    let fallback = (1..5).find(|node| !owners.contains(node)).expect("four nodes and three copies");
+    let absent = owners.iter().rfind(|owner| old.iter().all(|(_, gateway, _)| gateway != *owner));
+    isolate(&mut stage.world, *absent.expect("one gateway"), Cut::Broken);
+    old.into_iter().for_each(|call| stage.deliver(call));
+    isolate(&mut stage.world, fallback, Cut::Broken);
+    stage.pass(50);
+    let remove = Put { r: 1, w: 1, ..stage.writer.update(COUNTED, Edit::Remove) };
+    stage.write(fallback, (remove, None));
+}
+
+/// Only the first region knows of the first attempt, so no later increment may make the retry final.
+fn a_retry_grows_old_in_another_region(stage: &mut Stage) {
+    cut_regions(&mut stage.world, 0, 1, Cut::Broken);
+    let (put, adds) = stage.writer.add(RETRIED).expect("a first increment");
+    stage.write(0, (put.clone(), adds));
+    stage.write(1, (Put { is_retry: true, ..put }, adds));
+    stage.pass(3_000);
+    stage.add(1, RETRIED);
+}
+
+fn the_only_copy_in_a_region_is_damaged(stage: &mut Stage) {
+    stage.put(0, &plain());
+    stage.rest();
+    let is_damaged = stage.world.hosts[0].machine.disk.damage(Space::Data, &plain().storage_key(), Flaw::Value);
+    assert!(is_damaged, "the record is on the disk");
+}
+
+/// Restores the second region from a backup that has a value which was deleted and reaped later.
+fn restore_deleted(stage: &mut Stage) -> usize {
+    cut_regions(&mut stage.world, 0, 1, Cut::Broken);
+    stage.put(1, &plain());
+    let backup = back_up(&mut stage.world, 1);
+    stage.rest();
+    stage.delete(0, &plain());
+    stage.rest();
+    give_up(&mut stage.world, 1, true);
+    let copy = restore(&mut stage.world, backup).expect("a whole backup");
+    stage.world.wan.addresses.insert("b", copy);
+    copy
+}
+
+fn a_region_is_set_back_to_its_backup(stage: &mut Stage) {
+    restore_deleted(stage);
+    stage.pass(2_000);
+}
+
+/// Both regions give each other up, and the first one deletes and reaps a value that the second keeps.
+fn part(stage: &mut Stage) {
+    stage.put(0, &plain());
+    stage.rest();
+    stage.share(0, &[]);
+    stage.share(1, &[]);
+    give_up(&mut stage.world, 1, false);
+    stage.delete(0, &plain());
+    stage.rest();
+}
+
+/// The first region is moved to a third, which has never heard of `other`. Then these two declare each other.
+fn meet_a_stranger(stage: &mut Stage, other: usize) {
+    let stranger = stage.world.add_cluster("c", ONE, 0);
+    stage.rest();
+    give_up(&mut stage.world, 0, true);
+    stage.share(stranger, &[other]);
+    stage.share(other, &[stranger]);
+    stage.pass(3_000);
+}
+
+fn a_region_that_was_given_up_meets_a_stranger(stage: &mut Stage) {
+    part(stage);
+    meet_a_stranger(stage, 1);
+}
+
+fn a_restored_region_meets_a_stranger(stage: &mut Stage) {
+    let copy = restore_deleted(stage);
+    meet_a_stranger(stage, copy);
+}
+
+fn a_newcomer_stands_between_regions_that_have_parted(stage: &mut Stage) {
+    part(stage);
+    let newcomer = stage.world.add_cluster("c", ONE, 0);
+    stage.share(newcomer, &[0, 1]);
+    [0, 1].into_iter().for_each(|cluster| stage.share(cluster, &[newcomer]));
+    stage.pass(3_000);
+}
+
+/// Each restart leaves a per-actor count behind, and the map is never at rest.
+fn a_busy_map_goes_through_rollouts_in_two_regions(stage: &mut Stage) {
+    stage.world.tuning.reap_after_ms = 1_000;
+    (0..6).for_each(|node| restart(&mut stage.world, node));
+    stage.rest();
+    let (mut sent, mut acknowledged, mut writers_max) = (0, 0, 0);
+    for step in 1..=6_000 {
+        if step % 60 == 0 {
+            restart(&mut stage.world, step / 60 % 6);
+        }
+        let put = stage.writer.update("busy", Edit::Add(1));
+        stage.writer.write(&mut stage.world, step % 6, (put, None));
+        stage.pass(25);
+        let is_done = |(_, answer): &(u64, Answer)| matches!(answer, Answer::Reply(Ok(_)));
+        (sent, acknowledged) = (sent + 1, acknowledged + stage.world.answers.drain(..).filter(is_done).count() as i64);
+        writers_max = writers_max.max(stage.world.stored(step % 6, &counter()).context().0.len());
+    }
+    recover(&mut stage.world);
+    stage.rest();
+    let counts = map::entries(&stage.world.stored(0, &counter()), 0).into_iter().map(|entry| entry.content);
+    let is_counted =
+        counts.into_iter().any(|it| matches!(it, Content::Count(count) if (acknowledged..=sent).contains(&count)));
+    stage.expect(Invariant::CountedOnce, is_counted && acknowledged * 10 > sent * 9, || {
+        format!("{acknowledged} of {sent} are counted")
+    });
+    stage.expect(Invariant::RecordsStaySmall, writers_max < 40, || format!("fewer writers than {writers_max}"));
+}
