@@ -42,7 +42,7 @@ test-dashboard: ## the dashboard in a browser, on real nodes; installs its tools
 pictures: ## photographs the dashboard in light and dark, in target/pictures; ONLY='healthy cut hints growing leader fifty silent' chooses
 	@tests/dashboard/run --pictures $(ONLY)
 
-sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied, MODE=maps those with maps, MODE=redis those with Redis keys; DAMAGE=1 adds damaged records, WATCHES=1 clients that watch; SCENE=NAME plays a script
+sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied, MODE=maps those with maps, MODE=redis those with Redis keys, MODE=regions several that share a bucket; DAMAGE=1 adds damaged records, WATCHES=1 clients that watch; SCENE=NAME plays a script
 	cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 
 planted: ## plants bugs one by one and shows what catches each
@@ -56,7 +56,7 @@ race: ## the same load on driftkv, etcd, Cassandra and Valkey in turn: RACE_SECO
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-bench --features driftkv-bench/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and with watches, and 100,000 each with maps and with Redis keys, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, planted bugs, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, Spring, PHP and Rails on the Redis API, sessions beside Valkey with Sentinel, all scenarios on Kubernetes, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
+test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and with watches, and 100,000 each with maps, with Redis keys and with regions, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, planted bugs, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, Spring, PHP and Rails on the Redis API, sessions beside Valkey with Sentinel, all scenarios on Kubernetes, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-bench/race --locked -- -D warnings
 	tests/run rolling
 	tests/run overload
@@ -67,7 +67,7 @@ test-long: ## much more of what chance decides: 20,000 seeds, as many with damag
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 	for mode in leaderless leader; do SEEDS=10000 DAMAGE=1 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	for mode in leaderless leader members reaping maps; do SEEDS=4000 WATCHES=1 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
-	for mode in maps redis; do SEEDS=100000 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
+	for mode in maps redis regions; do SEEDS=100000 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
 	cargo build --quiet --release --locked -p driftkv-node --bin driftkv-node
 	MAP_ROLLOUTS=50 COUNTER_SECONDS=60 COUNTER_INCREMENTS=1000000 COUNTER_CRASHES=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run maps
@@ -82,6 +82,7 @@ test-long: ## much more of what chance decides: 20,000 seeds, as many with damag
 	tests/e2e/run --released
 	tests/e2e/run --csi
 	tests/e2e/run --closed
+	tests/e2e/run --regions
 	CALLS=all cargo test --locked --workspace --features e2e --test control_plane
 
 .PHONY: book

@@ -74,6 +74,14 @@ fn four_hundred_seeds_with_redis_keys_keep_their_promises() {
 }
 
 #[test]
+fn two_hundred_seeds_with_several_regions_keep_their_promises() {
+    let mut all = Counts::default();
+    let broken: Vec<String> =
+        (0..200).filter_map(|seed| check(seed, Mode::Regions).map(|counts| all.add(counts)).err()).collect();
+    assert!(broken.is_empty() && all.regions.all().all(|count| *count > 10), "{}; {}", all.regions, broken.join("\n"));
+}
+
+#[test]
 fn a_hundred_seeds_of_each_mode_outlive_damage() {
     let mut all = Counts::default();
     let runs = Mode::ALL.into_iter().flat_map(|mode| {
@@ -148,8 +156,8 @@ fn a_rolled_back_disk_may_keep_a_reaped_value_that_its_node_never_shows() {
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
-    let options = Options { is_traced: true, mode: Mode::Members, ..Options::default() };
-    for seed in 0..5 {
+    for (seed, mode) in (0..7).zip([Mode::Regions; 2].into_iter().chain([Mode::Members; 5])) {
+        let options = Options { is_traced: true, mode, ..Options::default() };
         let (first, second) = (run(seed, options), run(seed, options));
         assert!(first.trace.len() > 100, "seed {seed}: {} lines", first.trace.len());
         assert_eq!(first.trace, second.trace, "seed {seed}");
