@@ -98,8 +98,9 @@ function buckets({ buckets: all }) {
 }
 
 /** @param {Region} region */
-function trouble({ problem, unreachedBy, roundTripMs }) {
+function trouble({ name, problem, unreachedBy, roundTripMs }) {
   const isPartial = roundTripMs != null && unreachedBy.length > 0;
-  const text = [isPartial && `${list(unreachedBy, 4)} cannot reach it.`, problem && sentence(problem)].filter(Boolean);
+  const told = problem && sentence(problem.startsWith(`${name} `) ? `the region ${problem}` : problem);
+  const text = [isPartial && `${list(unreachedBy, 4)} cannot reach it.`, told].filter(Boolean);
   return text.length > 0 && h("p.region-problem", {}, prose(text.join(" ")));
 }
