@@ -175,8 +175,8 @@ impl Regions {
         let partner = self.partners.get_mut(&region);
         let (release, kind) = match (kind, partner) {
             (RelayKind::Confirm, _) => (Release::Now, RelayKind::Confirmed),
-            (RelayKind::Has(records), _) => {
-                (Release::AfterSync, RelayKind::Have(lookups::have(store, shared, &records)))
+            (RelayKind::Has(records), partner) => {
+                (Release::AfterSync, RelayKind::Have(lookups::have(partner.as_deref(), store, shared, &records)))
             }
             (RelayKind::Check(version, records), partner) => (
                 Release::AfterSync,

@@ -41,7 +41,7 @@ pub(crate) struct Link {
     /// The gateway's newest token, and the newest one that this node may use.
     pub(crate) offered: Option<FencingToken>,
     pub(crate) token: Option<FencingToken>,
-    /// Whether this node has an old backlog for the region.
+    /// Whether this node is working off an old backlog for the region.
     pub(crate) is_behind: bool,
 }
 

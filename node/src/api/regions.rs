@@ -2,17 +2,19 @@
 //!
 //! Invariants: on a secured node, a caller speaks only for the region whose token it shows, and its stream ends when
 //! that token does. The calls that wait for their replies are limited in number and size, and no more are read meanwhile.
+//! Only a caller that core has greeted as linked can send more than one frame at a time.
 //! Not here: which regions and buckets are heard, which core decides.
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use driftkv_core::message::{RegionCall, RegionReply};
+use driftkv_core::message::{RegionAnswer, RegionCall, RegionReply};
 use driftkv_core::regions::check_name;
 use driftkv_proto::peer::REGION_METADATA;
 use driftkv_proto::v1::regions_server::{Regions, RegionsServer};
 use driftkv_proto::v1::{self, RegionFrame};
-use driftkv_wire::regions::{call_from_wire, reply_to_wire};
+use driftkv_wire::regions::{ITEMS_MAX, call_from_wire, reply_to_wire};
 use futures_util::stream::{self, Stream, StreamExt};
 use prost::Message;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -57,10 +59,11 @@ impl RegionApi {
         pass: AuthContext,
         mut calls: Streaming<RegionFrame>,
         replies: Replies,
+        is_linked: &AtomicBool,
     ) -> Result<(), Status> {
         let ((arrivals, mut arrived), mut serving) = (mpsc::channel(CALLS_MAX), self.handle.serving());
         let read = async {
-            while let Some(call) = self.read(&mut calls).await? {
+            while let Some(call) = self.read(&mut calls, is_linked).await? {
                 if let Some(at) = self.network.arrival(region) {
                     drop(arrivals.send((at, call)).await);
                 }
@@ -86,8 +89,10 @@ impl RegionApi {
     async fn read(
         &self,
         calls: &mut Streaming<RegionFrame>,
+        is_linked: &AtomicBool,
     ) -> Result<Option<(RegionCall, OwnedSemaphorePermit)>, Status> {
-        let Some(bytes) = frames::join(calls).await? else { return Ok(None) };
+        let Some(bytes) = frames::join(calls, || is_linked.load(Ordering::Relaxed)).await? else { return Ok(None) };
+        check_size(&bytes)?;
         let budget = Arc::clone(&self.bytes).acquire_many_owned(bytes.len().min(BYTES_MAX) as u32).await;
         let call = v1::RegionCall::decode(bytes).map_err(|error| Status::invalid_argument(error.to_string()))?;
         let call = call_from_wire(call).map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -112,15 +117,51 @@ impl Regions for RegionApi {
         let place =
             place.map_err(|_| status::overloaded(format!("this node serves {STREAMS_MAX} streams of regions")))?;
         let (api, (replies, queued)) = (self.clone(), mpsc::channel(CALLS_MAX));
+        let is_linked = Arc::<AtomicBool>::default();
+        let was_greeted = Arc::clone(&is_linked);
         let served = tokio::spawn(async move {
             let _place = place;
-            api.serve(&region, pass, request.into_inner(), replies).await
+            api.serve(&region, pass, request.into_inner(), replies, &is_linked).await
         });
+        let encode = move |reply: RegionReply| {
+            if let RegionAnswer::Greeting(greeting) = &reply.answer {
+                was_greeted.store(greeting.buckets.values().any(|bucket| bucket.is_linked), Ordering::Relaxed);
+            }
+            reply_to_wire(reply).encode_to_vec()
+        };
         let end = stream::once(served).filter_map(|ended| async { ended.ok()?.err().map(Err) });
-        Ok(Response::new(Box::pin(
-            frames::split(queued, |reply| reply_to_wire(reply).encode_to_vec()).map(Ok).chain(end),
-        )))
+        Ok(Response::new(Box::pin(frames::split(queued, encode).map(Ok).chain(end))))
     }
+}
+
+/// A `RegionCall` whose states and grants take no memory.
+#[derive(Message)]
+struct Skimmed {
+    #[prost(message, optional, tag = "6")]
+    states: Option<SkimmedStates>,
+    #[prost(message, optional, tag = "7")]
+    grants: Option<SkimmedGrants>,
+}
+
+#[derive(Message)]
+struct SkimmedStates {
+    #[prost(message, repeated, tag = "2")]
+    all: Vec<()>,
+}
+
+#[derive(Message)]
+struct SkimmedGrants {
+    #[prost(message, repeated, tag = "1")]
+    all: Vec<()>,
+}
+
+/// Refuses a flood of states or grants before it is decoded. An empty one takes two bytes here, and a hundred in memory.
+fn check_size(call: &[u8]) -> Result<(), Status> {
+    let mut read = Skimmed::default();
+    // What comes before a mistake counts too, because the real decoder would get that far.
+    let _ = read.merge(call);
+    let count = read.states.map_or(0, |it| it.all.len()) + read.grants.map_or(0, |it| it.all.len());
+    if count <= ITEMS_MAX { Ok(()) } else { Err(Status::invalid_argument("a call has too many keys")) }
 }
 
 /// Completes when the caller may no longer speak for `region`.
@@ -132,4 +173,21 @@ async fn revocation(mut pass: AuthContext, region: &str) -> Status {
         }
     }
     std::future::pending().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use v1::region_call::Request::{Grants, States};
+
+    #[test]
+    fn a_call_with_too_many_states_or_grants_is_refused_unread() {
+        for count in [ITEMS_MAX, ITEMS_MAX + 1] {
+            let states = v1::RegionStates { states: vec![Default::default(); count], ..Default::default() };
+            for request in [States(states), Grants(v1::RegionGrants { grants: vec![Default::default(); count] })] {
+                let call = v1::RegionCall { request: Some(request), ..Default::default() };
+                assert_eq!(check_size(&call.encode_to_vec()).is_ok(), count == ITEMS_MAX);
+            }
+        }
+    }
 }

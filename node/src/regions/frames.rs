@@ -21,7 +21,7 @@ static JOINING: Semaphore = Semaphore::const_new(4);
 /// The frames of the messages in `queue`.
 pub(crate) fn split<T: Send>(
     queue: mpsc::Receiver<(Instant, T)>,
-    encode: fn(T) -> Vec<u8>,
+    encode: impl Fn(T) -> Vec<u8> + Send,
 ) -> impl Stream<Item = RegionFrame> + Send {
     let messages = stream::unfold(queue, |mut queue| async { next(&mut queue).await.map(|message| (message, queue)) });
     messages.flat_map(move |message| stream::iter(parts(encode(message).into())))
@@ -46,11 +46,17 @@ pub(crate) async fn next<T>(queue: &mut mpsc::Receiver<(Instant, T)>) -> Option<
     Some(message)
 }
 
-/// The next whole message, or `None` at the end of the stream.
-pub(crate) async fn join(frames: &mut Streaming<RegionFrame>) -> Result<Option<Bytes>, Status> {
+/// The next whole message, or `None` at the end of the stream. Only while `may_be_large` holds can it have several frames.
+pub(crate) async fn join(
+    frames: &mut Streaming<RegionFrame>,
+    may_be_large: impl Fn() -> bool,
+) -> Result<Option<Bytes>, Status> {
     let Some(first) = frames.message().await? else { return Ok(None) };
     if !first.has_more {
         return Ok(Some(first.data));
+    }
+    if !may_be_large() {
+        return Err(Status::out_of_range("only the calls of a linked region may have several frames"));
     }
     let (_turn, mut whole) = (JOINING.acquire().await, BytesMut::from(first.data));
     while whole.len() <= REPLY_BYTES_MAX {

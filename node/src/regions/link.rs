@@ -69,7 +69,7 @@ impl Link {
         let mut replies = opened.map_err(|_| "no answer; check the address and the network".to_owned())??;
         let (arrivals, mut arrived) = mpsc::channel(CALLS_MAX);
         let read = async {
-            while let Some(bytes) = frames::join(&mut replies).await.map_err(|status| explain(&status))? {
+            while let Some(bytes) = frames::join(&mut replies, || false).await.map_err(|status| explain(&status))? {
                 let reply = v1::RegionReply::decode(bytes).map_err(|error| error.to_string())?;
                 let reply = reply_from_wire(reply).map_err(|error| error.to_string())?;
                 if let Some(at) = self.network.arrival(&self.region) {

@@ -22,7 +22,7 @@ pub(super) use admin::{declared, gone, status};
 /// What a release says that encodes and reaps states as this one does.
 const PROTOCOL: u32 = 1;
 /// The most hashes, states or grants of one call.
-const ITEMS_MAX: usize = 8_192;
+pub const ITEMS_MAX: usize = 8_192;
 const DELIVERIES: [Delivery; 3] = [Delivery::Missing, Delivery::Stored, Delivery::StaleToken];
 const CHECKS: [Checked; 3] = [Checked::Unknown, Checked::Delivered, Checked::Pending];
 

@@ -100,6 +100,9 @@ fn written(put: &Put) -> String {
     if let Some(Ok(commands)) = put.value.clone().filter(|_| put.key.is_redis()).map(Transaction::decode) {
         return transaction(&commands);
     }
+    if let Some(state) = put.value.as_ref().filter(|_| put.intent == Intent::Merge) {
+        return state_of(state);
+    }
     let change = |Change { name, edit }: &Change| match edit {
         Edit::Import { content, .. } => format!("import {:?} {content:?}", text(name)),
         Edit::Put(value) => format!("put {:?} {}", text(name), text(value)),

@@ -7,7 +7,7 @@
 
 mod regions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -67,6 +67,8 @@ pub(super) struct MapCompaction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Wait,
+    /// Ask the other regions to pause the map too.
+    AskRegions,
     /// Send the state to the region that leads.
     ReportDrained,
     WriteCheckpoint,
@@ -82,7 +84,7 @@ impl MapCompaction {
         let reports = shared.other_members().into_iter().map(|member| (member, PauseReport::Draining)).collect();
         MapCompaction {
             op,
-            role: Role::Leads(shared.partners_of(&key).collect()),
+            role: if shared.is_shared(&key) { Role::Prepares } else { Role::Leads(BTreeSet::new()) },
             is_cancelled: false,
             is_dropped: false,
             key,
@@ -132,6 +134,7 @@ impl MapCompaction {
         let is_late = shared.now().plus(ROUND_MS) > self.until && !planted(Bug::LateOfferSent);
         match (has_checkpoint, self.offered_at.or(self.is_dropped.then_some(Time(0)))) {
             (false, None) => match &self.role {
+                Role::Prepares => Step::AskRegions,
                 Role::Leads(awaited) if awaited.is_empty() => Step::WriteCheckpoint,
                 Role::Follows { has_drained: false, .. } => Step::ReportDrained,
                 Role::Leads(_) | Role::Follows { .. } => Step::Wait,
@@ -179,7 +182,7 @@ impl Reaping {
                     self.busy.put_back(key, age, self.backlog.again_ms(), Attempt::Postponed);
                     continue;
                 }
-                self.compaction.insert(MapCompaction::new(shared, key, old)).tell(shared, NoteStep::Pause, None);
+                self.compaction = Some(MapCompaction::new(shared, key, old));
                 break;
             }
             self.busy.forget(&key);
@@ -200,6 +203,10 @@ impl Reaping {
         };
         match compaction.poll(replica.shared, own) {
             Step::Wait => {}
+            Step::AskRegions => {
+                compaction.role = Role::Leads(replica.shared.partners_of(&key).collect());
+                compaction.tell(replica.shared, NoteStep::Pause, None);
+            }
             Step::ReportDrained => {
                 let state = load(replica.store, &key)?.map(|local| local.record.state.encode()).unwrap_or_default();
                 compaction.tell(replica.shared, NoteStep::Drained, Some(&state));

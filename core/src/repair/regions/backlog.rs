@@ -57,6 +57,9 @@ pub(super) struct Pending {
     pub(super) is_taken_over: bool,
     /// Whether it had changed again when it was last confirmed.
     pub(super) is_busy: bool,
+    /// How often the region has refused it in a row, and how many more intervals it waits for that.
+    pub(super) refusals: u8,
+    pub(super) rests: u8,
 }
 
 /// Keys of different classes do not take each other's room.
@@ -94,7 +97,7 @@ impl Class {
 
 impl Pending {
     pub(super) fn new(since: Time, class: Class, form: Form) -> Pending {
-        Pending { since, class, form, is_taken_over: false, is_busy: false }
+        Pending { since, class, form, is_taken_over: false, is_busy: false, refusals: 0, rests: 0 }
     }
 }
 

@@ -61,6 +61,10 @@ impl Partner {
             let Some((id, pending)) = self.backlog.take_due(now) else { break };
             match sender_at(shared, id).zip(store.entry(id)) {
                 None => self.backlog.end(id),
+                Some(_) if pending.rests > 0 => {
+                    self.backlog.change(id, |pending| pending.rests -= 1);
+                    self.postpone(shared, id);
+                }
                 Some((sender, _)) if sender == shared.me() || pending.is_taken_over => self.backlog.send(id, false),
                 Some((sender, entry)) => asked.entry(sender).or_default().push((id, entry.description.item_hash)),
             }

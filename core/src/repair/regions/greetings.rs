@@ -73,7 +73,9 @@ impl Greetings {
             let partner = partners.values().find(|partner| partner.name == *name);
             let progress = progress(shared, partner, hints);
             if let Some(link) = shared.links.of.get_mut(name) {
-                link.is_behind = progress.is_filling || progress.lag_ms >= timeout_ms;
+                // Two full regions refuse each other's keys, and only reaping can end that. So it must not wait for them.
+                let is_catching_up = partner.is_some_and(|partner| partner.is_catching_up(now));
+                link.is_behind = is_catching_up && (progress.is_filling || progress.lag_ms >= timeout_ms);
             }
             // Behind a large state, a greeting is late although the stream works.
             if greeter.unanswered.take_if(|(_, at)| at.until(now) >= timeout_ms).is_some()
@@ -251,9 +253,11 @@ fn problem(shared: &Shared, name: &str, link: &Link, partner: Option<&Partner>) 
         let silence = || Some(format!("{name} has not answered; check its address and the network"));
         return link.objection.clone().or_else(|| link.trouble.clone()).or_else(silence);
     };
+    let reached = shared.other_members().into_iter().filter(|member| shared.reaches(*member)).count();
+    if link.token.is_none() && reached + 1 < shared.majority_of_members() {
+        return Some(format!("nothing is sent to {name} without a majority of this region's nodes; bring them back"));
+    }
     shared.regions()?.obstacle(name, greeting).or_else(|| {
-        let (why, at) = partner?.calls.problem.as_ref()?;
-        (at.until(shared.now()) < shared.region_timeout_ms())
-            .then(|| format!("{name} has not taken some keys: {why:.400}"))
+        partner?.calls.problem(shared.now()).map(|why| format!("{name} has not taken some keys: {why:.400}"))
     })
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::Post;
 use super::gateway::{Asker, by_reader};
+use super::partner::Partner;
 use crate::base::id::{Incarnation, RegionId};
 use crate::base::store::Store;
 use crate::base::time::Time;
@@ -97,13 +98,19 @@ fn write_quorum(shared: &Shared) -> u32 {
     own.fold(shared.settings.cluster.write_quorum, u32::max)
 }
 
-/// Which of these records count as copies here.
-pub(super) fn have(store: &dyn Store, shared: &Shared, records: &[Fingerprint]) -> Vec<bool> {
+/// Which of these records count as copies here. The region learns nothing of buckets that it does not share.
+pub(super) fn have(
+    partner: Option<&Partner>,
+    store: &dyn Store,
+    shared: &Shared,
+    records: &[Fingerprint],
+) -> Vec<bool> {
     let has = |&Fingerprint { position, item_hash }: &Fingerprint| {
         let (partition, me) = (partition_at(shared, position), shared.me());
         shared.is_primary(partition, me)
             && !shared.moving(partition).iter().any(|slot| slot.names(me))
             && walk(store, position..=position)
+                .filter(|entry| partner.is_some_and(|partner| partner.labels.contains(&entry.id.label)))
                 .any(|entry| entry.description.item_hash == item_hash && !entry.is_damaged)
     };
     records.iter().map(has).collect()

@@ -29,6 +29,8 @@ const KEYS_IN_FLIGHT_MAX: usize = 4_096;
 const GATHER_SHARE: u64 = 100;
 /// If a call has so many refused states or bytes, the region has a general problem, and gets a rest.
 const REFUSED_KEYS: usize = 32;
+/// The wait of a key that is refused again and again doubles so often.
+const DOUBLINGS_MAX: u8 = 5;
 
 /// The calls to one region that carry keys.
 #[derive(Debug, Default)]
@@ -40,8 +42,8 @@ pub(super) struct Calls {
     send_at: Time,
     /// The keys whose states are being fetched from the disk.
     unread: Vec<RecordId>,
-    /// Why the region last refused a state, and when.
-    pub(super) problem: Option<(String, Time)>,
+    /// Why the region last refused a state, and until when that stands without another refusal.
+    problem: Option<(String, Time)>,
     pub(super) states_sent: u64,
     pub(super) state_bytes_sent: u64,
     pub(super) hashes_sent: u64,
@@ -64,6 +66,11 @@ impl Calls {
         self.open.is_empty()
     }
 
+    /// Why the region refuses states, if it does.
+    pub(super) fn problem(&self, now: Time) -> Option<&String> {
+        self.problem.as_ref().filter(|(_, until)| now < *until).map(|(why, _)| why)
+    }
+
     /// A client waits, so the next keys are not gathered.
     pub(super) fn hurry(&mut self) {
         self.send_at = Time(0);
@@ -81,7 +88,12 @@ impl Partner {
         may_send.then_some(self.calls.send_at).filter(|_| self.token(shared).is_some())
     }
 
-    fn token(&self, shared: &Shared) -> Option<FencingToken> {
+    /// Whether keys wait only for their turn. Those that are refused or damaged do not, and may stay for ever.
+    pub(super) fn is_catching_up(&self, now: Time) -> bool {
+        (self.backlog.has_ready() || !self.calls.is_idle()) && self.calls.problem(now).is_none()
+    }
+
+    pub(super) fn token(&self, shared: &Shared) -> Option<FencingToken> {
         shared.live_link(self.id)?.token
     }
 
@@ -201,7 +213,7 @@ impl Partner {
         problem: String,
     ) {
         let Some(call) = self.calls.open.remove(&op) else { return };
-        let (now, mut refused) = (shared.now(), 0);
+        let (now, mut refused, mut rests) = (shared.now(), 0, 0);
         self.calls.in_flight = (self.calls.in_flight.0 - call.keys.len(), self.calls.in_flight.1 - call.bytes);
         self.calls.flow.on_answer(call.sent_at.until(now), call.bytes, shared.region_timeout_ms());
         self.syncs.resume(now);
@@ -211,7 +223,11 @@ impl Partner {
                 (Delivery::Stored, _) => self.confirm(store, shared, (id, item_hash), call.read_at),
                 (Delivery::Missing, Some(_)) => {
                     refused += 1;
-                    self.backlog.change(id, |pending| pending.form = Form::Hash);
+                    self.backlog.change(id, |pending| {
+                        (pending.form, pending.rests) = (Form::Hash, (1 << pending.refusals) - 1);
+                        pending.refusals = DOUBLINGS_MAX.min(pending.refusals + 1);
+                        rests = pending.rests.max(rests);
+                    });
                     self.postpone(shared, id);
                 }
                 (Delivery::Missing | Delivery::StaleToken, stale) => {
@@ -224,7 +240,11 @@ impl Partner {
             }
         }
         if refused > 0 {
-            self.calls.problem = Some((problem, now));
+            let until = now.plus(u64::from(rests) * shared.settings.region_interval_ms + shared.region_timeout_ms());
+            let earlier = self.calls.problem.as_ref().map_or(until, |(_, earlier)| *earlier);
+            self.calls.problem = Some((problem, until.max(earlier)));
+        } else if self.backlog.len() == 0 {
+            self.calls.problem = None;
         }
         if refused >= REFUSED_KEYS || (refused == call.keys.len() && call.bytes >= BATCH_BYTES) {
             self.calls.send_at = now.plus(shared.settings.region_interval_ms / 2);

@@ -137,7 +137,8 @@ impl Waits {
                 post.send(shared, Release::Now, from, Relay { op, region, kind: RelayKind::Flushed });
                 return false;
             };
-            if flush.hurried.replace(pending.since) != Some(pending.since) {
+            // In a cut, each wait would leave another entry in a queue that nothing empties.
+            if partner.token(shared).is_some() && flush.hurried.replace(pending.since) != Some(pending.since) {
                 partner.backlog.change(flush.id, |pending| (pending.form, pending.is_taken_over) = (Form::State, true));
                 partner.backlog.hurry(flush.id, true);
                 partner.calls.hurry();

@@ -66,7 +66,7 @@ pub enum Failure {
     #[error("{}", too_old(*age_ms, *max_age_ms))]
     TooOld { age_ms: Option<u64>, max_age_ms: u32 },
     /// The text names the regions for which the write has waited.
-    #[error("deadline exceeded: this region has the write, but {0} did not confirm it in time; it is still on its way")]
+    #[error("this region has the write, but {0} did not confirm it in time; it is still on its way")]
     RegionSilent(String),
     /// This attempt was refused, but another attempt of the same put may be applied.
     #[error("{0}")]

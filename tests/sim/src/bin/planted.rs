@@ -189,21 +189,13 @@ const REGIONS: &[(Bug, Invariant)] = &[
     (Bug::ConfirmationEndsNewerState, Invariant::RegionsConverge),
     (Bug::EveryBucketOffered, Invariant::OnlySharedKeysLeave),
     (Bug::NoFullSyncAtLink, Invariant::RegionsConverge),
-    (Bug::NoFullSyncAfterMove, Invariant::RegionsConverge),
     (Bug::FullBacklogForgets, Invariant::RegionsConverge),
-    (Bug::LostBacklogIgnored, Invariant::RegionsConverge),
-    (Bug::NoRelay, Invariant::RegionsConverge),
-    (Bug::MergeNeverSentBack, Invariant::RegionsConverge),
     (Bug::WaitEndsAtOnce, Invariant::WaitsAreTrue),
-    (Bug::ReapsAlone, Invariant::NothingIsRevived),
     (Bug::OwnExpiryCounts, Invariant::ExpiriesAreKept),
-    (Bug::StaleTokenTaken, Invariant::NothingIsRevived),
-    (Bug::NewTokenOnOldState, Invariant::NothingIsRevived),
-    (Bug::StuckKeyNotFetched, Invariant::RegionsConverge),
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 67] = [
+const SCRIPTED: [(Bug, Invariant, &str); 75] = [
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
     (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_does_not_lose_its_ttl"),
     (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
@@ -264,6 +256,14 @@ const SCRIPTED: [(Bug, Invariant, &str); 67] = [
     (Bug::CombinedActorCountStartsAnew, Invariant::RemovedForGood, "a_reader_removes_between_grant_and_drop"),
     (Bug::CombiningForgetsWriters, Invariant::CountedOnce, "a_reader_counts_between_grant_and_drop"),
     (Bug::ForgetsWritersWithDots, Invariant::RemovedForGood, "a_reader_misses_the_end_of_a_baseline"),
+    (Bug::NoFullSyncAfterMove, Invariant::RegionsConverge, "the_only_reader_is_replaced_in_a_cut"),
+    (Bug::LostBacklogIgnored, Invariant::RegionsConverge, "a_pending_key_is_damaged"),
+    (Bug::NoRelay, Invariant::RegionsConverge, "a_lost_region_has_reached_only_one_other"),
+    (Bug::MergeNeverSentBack, Invariant::RegionsConverge, "a_retry_is_cancelled_in_the_region_of_its_first_attempt"),
+    (Bug::ReapsAlone, Invariant::NothingIsRevived, "a_delete_is_held_up"),
+    (Bug::StaleTokenTaken, Invariant::NothingIsRevived, "an_old_state_arrives_after_the_reaping"),
+    (Bug::NewTokenOnOldState, Invariant::NothingIsRevived, "an_old_state_arrives_after_the_reaping"),
+    (Bug::StuckKeyNotFetched, Invariant::RegionsConverge, "a_region_forgets_its_grant_after_its_drop"),
     (Bug::GrantDuringRound, Invariant::NothingIsRevived, "a_region_grants_while_the_round_of_another_runs"),
     (Bug::TokenAtAnyProcess, Invariant::NothingIsRevived, "an_old_state_reaches_a_new_member"),
     (Bug::TokenUnconfirmed, Invariant::NothingIsRevived, "a_node_that_was_declared_lost_reaches_another_region"),

@@ -137,7 +137,8 @@ pub struct Clients {
     next: Time,
     contexts: BTreeMap<Key, Bytes>,
     errands: BTreeMap<u64, Errand>,
-    retries: Vec<(Time, Write)>,
+    /// Each with its time and its node.
+    retries: Vec<(Time, usize, Write)>,
     watcher: Watcher,
 }
 
@@ -231,8 +232,7 @@ impl Clients {
 
     /// Sends what is due.
     pub fn act(&mut self, world: &mut World) {
-        for (_, write) in self.retries.extract_if(.., |(at, _)| *at <= world.now).collect::<Vec<_>>() {
-            let node = any_node(world);
+        for (_, node, write) in self.retries.extract_if(.., |(at, ..)| *at <= world.now).collect::<Vec<_>>() {
             self.writer.write(world, node, write);
         }
         if world.now < self.next {
@@ -249,7 +249,7 @@ impl Clients {
         } else if let Some((put, adds)) = self.choose(world, node, &key) {
             if adds.is_some_and(|(name, _)| name == RETRIED) {
                 let at = world.now.plus(world.rng.random_range(1..400));
-                self.retries.push((at, (Put { is_retry: true, ..put.clone() }, adds)));
+                self.retries.push((at, any_node(world), (Put { is_retry: true, ..put.clone() }, adds)));
                 // Some first attempts never arrive.
                 if chance(world, 30) {
                     return;
@@ -276,7 +276,9 @@ impl Clients {
                 let (name, edit) = [("f", Edit::Put("v".into())), ("t", Edit::Add(1))].choose(&mut world.rng)?.clone();
                 Put { ttl_ms, ..self.writer.update(name, edit) }
             }
-            (_, true) => return self.writer.add(if chance(world, self.retried) { RETRIED } else { COUNTED }),
+            // Clusters that are not linked yet would each count a request.
+            (_, true) if chance(world, self.retried) && world.is_linked() => return self.writer.add(RETRIED),
+            (_, true) => return self.writer.add(COUNTED),
             _ if removes => self.writer.delete(key),
             _ => Put { context: self.contexts.get(key).cloned().unwrap_or_default(), ttl_ms, ..self.writer.put(key) },
         };

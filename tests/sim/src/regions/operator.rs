@@ -157,6 +157,10 @@ impl Operator {
                 continue;
             }
             *look_at = world.now.plus(AGAIN_MS);
+            let layout = world.clusters[cluster].layout.clone();
+            for node in world.members(cluster).into_iter().filter(|_| layout.version == 1) {
+                world.operate(node, AdminRequest::Bootstrap(layout.clone()));
+            }
             let lost = self.lost.get(&cluster).filter(|(lost, _)| world.members(cluster).contains(lost));
             let replacement = lost.map(|&(lost, heir)| Order {
                 lost: vec![incarnation(lost)],

@@ -2,15 +2,16 @@
 
 use driftkv_core::effect::{AdminRequest, Put};
 use driftkv_core::id::Key;
-use driftkv_core::layout::{Member, Order};
+use driftkv_core::layout::{self, Duty, Member, Order};
 use driftkv_core::map::{self, Content, Edit};
 use driftkv_core::message::{Message, Reap, RegionRequest};
 use driftkv_core::store::{Flaw, Space};
 
 use super::clients::{COUNTED, RETRIED, shared_keys};
-use super::faults::{cut_regions, isolate, recover, restart};
+use super::faults::{cut_regions, damage_backlog, isolate, recover, restart};
 use super::operator::{back_up, give_up, restore};
 use super::stage::Stage;
+use super::wan::Held;
 use super::world::Answer;
 use crate::invariants::Invariant;
 use crate::run::{Options, Outcome};
@@ -30,6 +31,14 @@ macro_rules! scenes {
 }
 
 const SCENES: &[Scene] = scenes![
+    the_only_reader_is_replaced_in_a_cut: [ONE, ONE],
+    a_pending_key_is_damaged: [ONE, ONE],
+    a_lost_region_has_reached_only_one_other: [ONE, ONE, ONE],
+    a_retry_is_cancelled_in_the_region_of_its_first_attempt: [ONE, ONE],
+    a_delete_is_held_up: [ONE, ONE],
+    two_full_regions_refuse_each_others_keys: [ONE, ONE],
+    an_old_state_arrives_after_the_reaping: [ONE, ONE],
+    a_region_forgets_its_grant_after_its_drop: [ONE, ONE],
     a_region_grants_while_the_round_of_another_runs: [THREE, ONE],
     an_old_state_reaches_a_new_member: [THREE, ONE],
     a_node_that_was_declared_lost_reaches_another_region: [THREE, ONE],
@@ -69,8 +78,101 @@ fn is_states(request: &RegionRequest) -> bool {
     matches!(request, RegionRequest::States { .. })
 }
 
+fn is_grants(request: &RegionRequest) -> bool {
+    matches!(request, RegionRequest::Grants(_))
+}
+
 fn is_no_greeting(request: &RegionRequest) -> bool {
     !matches!(request, RegionRequest::Greet(_))
+}
+
+fn the_only_reader_is_replaced_in_a_cut(stage: &mut Stage) {
+    cut_regions(&mut stage.world, 0, 1, Cut::Broken);
+    stage.put(0, &plain());
+    let newcomers = vec![member(stage.world.add_host(0, Machine::default()))];
+    let edits = vec![layout::Edit { incarnation: incarnation(0), duty: Some(Duty::Drain), ..Default::default() }];
+    let order = Order { edits, newcomers, ..Order::default() };
+    stage.order(0, |world| (world.members(0).len() == 1).then(|| order.clone()));
+    stage.until("the key has moved", |world| world.stored(0, &plain()).is_empty());
+}
+
+fn a_pending_key_is_damaged(stage: &mut Stage) {
+    cut_regions(&mut stage.world, 0, 1, Cut::Broken);
+    stage.put(0, &plain());
+    damage_backlog(&mut stage.world, 0);
+}
+
+fn a_lost_region_has_reached_only_one_other(stage: &mut Stage) {
+    cut_regions(&mut stage.world, 0, 2, Cut::Broken);
+    stage.put(0, &plain());
+    stage.until("the value crosses", |world| !world.stored(1, &plain()).is_empty());
+    give_up(&mut stage.world, 0, true);
+}
+
+/// A later increment has covered the first attempt, so only a deduplication record of that region knows of it.
+fn a_retry_is_cancelled_in_the_region_of_its_first_attempt(stage: &mut Stage) {
+    cut_regions(&mut stage.world, 0, 1, Cut::Broken);
+    let (put, adds) = stage.writer.add(RETRIED).expect("a first increment");
+    stage.write(0, (put.clone(), adds));
+    stage.add(0, RETRIED);
+    stage.rest();
+    stage.write(1, (Put { is_retry: true, ..put }, adds));
+}
+
+/// Meanwhile the other region adds a sibling, and sends it together with the deleted value.
+fn a_delete_is_held_up(stage: &mut Stage) {
+    stage.put(0, &plain());
+    stage.rest();
+    stage.world.wan.holds.push((0, is_no_greeting));
+    stage.delete(0, &plain());
+    stage.pass(500);
+    stage.put(1, &plain());
+}
+
+/// They must reap what both have nevertheless, because nothing else can make room.
+fn two_full_regions_refuse_each_others_keys(stage: &mut Stage) {
+    stage.put(0, &plain());
+    stage.rest();
+    cut_regions(&mut stage.world, 0, 1, Cut::Broken);
+    stage.delete(0, &plain());
+    stage.put(0, &shared_keys()[1]);
+    stage.add(1, COUNTED);
+    let fill = |stage: &mut Stage, bytes| {
+        let nodes = stage.world.hosts.iter_mut().filter_map(|host| host.machine.node.as_mut());
+        nodes.for_each(|node| node.look_at_index(bytes, 1 << 20));
+    };
+    fill(stage, 1 << 20);
+    stage.pass(2_000);
+    recover(&mut stage.world);
+    stage.until("the deleted key is reaped", |world| (0..2).all(|node| world.stored(node, &plain()).is_empty()));
+    let is_refused = stage.world.stored(0, &counter()).is_empty();
+    stage.expect(Invariant::RegionsConverge, is_refused, || "a full index refuses a new key".to_owned());
+    fill(stage, 0);
+}
+
+/// Returns the calls with the value that the node `from` has put, which is deleted and reaped by now.
+fn reap_a_held_value(stage: &mut Stage, from: usize) -> Vec<Held> {
+    stage.world.wan.holds.push((1, is_states));
+    stage.put(from, &plain());
+    let old = stage.held(1, is_states);
+    stage.rest();
+    stage.delete(0, &plain());
+    stage.rest();
+    old
+}
+
+fn an_old_state_arrives_after_the_reaping(stage: &mut Stage) {
+    reap_a_held_value(stage, 1).into_iter().for_each(|call| stage.deliver(call));
+}
+
+/// The other region has never heard that grant, and would keep its tombstone for ever.
+fn a_region_forgets_its_grant_after_its_drop(stage: &mut Stage) {
+    stage.put(0, &plain());
+    stage.world.wan.holds.push((0, is_grants));
+    stage.delete(0, &plain());
+    stage.until("one region reaps", |world| world.stored(0, &plain()).is_empty());
+    stage.pass(1_000);
+    restart(&mut stage.world, 0);
 }
 
 /// The second region reads its old value under the token of the running round, and grants only later.
@@ -93,12 +195,7 @@ fn a_region_grants_while_the_round_of_another_runs(stage: &mut Stage) {
 
 /// A load balancer hands it to a node that has granted nothing.
 fn an_old_state_reaches_a_new_member(stage: &mut Stage) {
-    stage.world.wan.holds.push((1, is_states));
-    stage.put(3, &plain());
-    let old = stage.held(1, is_states);
-    stage.rest();
-    stage.delete(0, &plain());
-    stage.rest();
+    let old = reap_a_held_value(stage, 3);
     let newcomer = stage.world.add_host(0, Machine::default());
     stage.world.propose(0, Order { newcomers: vec![member(newcomer)], ..Order::default() });
     stage.until("the newcomer is a member", |world| world.members(0).contains(&newcomer));
@@ -128,21 +225,22 @@ fn a_node_that_was_declared_lost_reaches_another_region(stage: &mut Stage) {
 fn only_one_region_has_given_a_third_up(stage: &mut Stage) {
     cut_regions(&mut stage.world, 0, 2, Cut::Broken);
     stage.share(0, &[1]);
-    stage.world.wan.holds.push((1, |request| matches!(request, RegionRequest::Grants(_))));
+    stage.world.wan.holds.push((1, is_grants));
     stage.pass(1_000);
     stage.add(2, COUNTED);
     stage.add(0, COUNTED);
-    let grants = stage.held(1, |request| matches!(request, RegionRequest::Grants(_)));
+    let grants = stage.held(1, is_grants);
+    stage.world.wan.holds.push((1, is_no_greeting));
     grants.into_iter().filter(|(_, to, _)| *to == 0).for_each(|call| stage.deliver(call));
     stage.pass(1_000);
     stage.add(2, COUNTED);
-    stage.pass(1_000);
+    recover(&mut stage.world);
+    stage.pass(2_000);
     give_up(&mut stage.world, 2, true);
 }
 
 /// After its region's grant, the fallback gets a late state that has one of two per-actor counts.
 fn a_fallback_removes_a_counter_that_another_region_has_combined(stage: &mut Stage) {
-    let is_grants = |request: &RegionRequest| matches!(request, RegionRequest::Grants(_));
     stage.world.wan.holds.extend([(0, is_states as fn(&RegionRequest) -> bool), (1, is_no_greeting)]);
     stage.add(0, COUNTED);
     stage.held(0, is_states).into_iter().for_each(|call| stage.deliver(call));
@@ -234,9 +332,14 @@ fn a_restored_region_meets_a_stranger(stage: &mut Stage) {
 fn a_newcomer_stands_between_regions_that_have_parted(stage: &mut Stage) {
     part(stage);
     let newcomer = stage.world.add_cluster("c", ONE, 0);
-    stage.share(newcomer, &[0, 1]);
+    stage.world.wan.holds.extend([0, 1].map(|cluster| (cluster, (|_| true) as fn(&RegionRequest) -> bool)));
     [0, 1].into_iter().for_each(|cluster| stage.share(cluster, &[newcomer]));
-    stage.pass(3_000);
+    stage.share(newcomer, &[0, 1]);
+    stage.pass(1_000);
+    // Both accept it before it can vote again.
+    stage.world.operate(2, AdminRequest::Hold { id: 1, for_ms: 2_000 });
+    stage.world.wan.holds.clear();
+    stage.pass(5_000);
 }
 
 /// Each restart leaves a per-actor count behind, and the map is never at rest.

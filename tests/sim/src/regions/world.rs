@@ -34,6 +34,8 @@ use crate::world::{DEAD_WRITERS_MAX, incarnation, index, member};
 /// The bucket that all regions share.
 pub const SHARED: &str = "b";
 const PARTITIONS: u32 = 8;
+/// So long after a layout was proposed, no order to reap from before it is on its way.
+const LINKED_MS: u64 = 1_000;
 
 /// What is the same in all regions of a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -206,6 +208,14 @@ impl World {
         layout.regions.partners_of(SHARED.as_bytes()).filter_map(|partner| place(partner.id)).collect()
     }
 
+    /// Whether all members of all wanted clusters have linked each other.
+    pub fn is_linked(&self) -> bool {
+        let wanted = self.wanted();
+        let mut layouts =
+            wanted.iter().flat_map(|it| self.members(*it)).filter_map(|node| self.node(node)).map(Node::layout);
+        layouts.all(|layout| layout.is_some_and(|layout| self.partners(layout).len() + 1 == wanted.len()))
+    }
+
     pub fn clock(&self, cluster: usize) -> Time {
         self.now.plus(self.clusters[cluster].skew_ms)
     }
@@ -371,7 +381,9 @@ impl World {
             // A node that is no member any more was not asked, and may hold anything.
             if let Some(layout) = layout.filter(|_| self.members(cluster).contains(&node)) {
                 let sharers = [self.partners(layout), vec![cluster]].concat();
-                let wall_ms = sharers.iter().map(|cluster| self.clock(*cluster).0).min().unwrap_or(0);
+                // A round from before a link has asked no other region.
+                let is_settled = layout.proposed_at_ms + LINKED_MS < self.now.0;
+                let wall_ms = sharers.iter().filter(|_| is_settled).map(|it| self.clock(*it)).fold(now, Time::min).0;
                 self.oracle.wrote(&Site { node, cluster, layout, sharers, wall_ms }, machine.disk.last_writes());
             }
             let delay = self.rng.random_range(1..self.tuning.sync_ms);

@@ -1,6 +1,7 @@
 //! The compaction of a busy map that several regions share. The region with the lowest id leads it.
 //!
-//! 1. The leader pauses the map, and asks the others to. No region sends the map in the usual way meanwhile.
+//! 1. The leader pauses the map. When its own requests have drained, it asks the others to pause it too.
+//!    No region sends the map in the usual way meanwhile.
 //! 2. Each of them sends its state to the leader when its requests have drained.
 //! 3. The leader writes the checkpoint, and sends that state to all.
 //! 4. All offer it, and their rounds agree as for any shared key (`reap/regions`).
@@ -25,6 +26,9 @@ use crate::shared::outbox::Release;
 /// What a compaction has to do with other regions.
 #[derive(Debug)]
 pub(in crate::repair::reap) enum Role {
+    /// This region has begun it, and has not told the others. If it had, each attempt that fails here would make their
+    /// states cross, which defeats the next one.
+    Prepares,
     /// This region has begun it, and waits for the states of these others. A map that is not shared has none.
     Leads(BTreeSet<RegionId>),
     /// Another region has begun it, under this operation.
@@ -33,7 +37,12 @@ pub(in crate::repair::reap) enum Role {
 
 /// Whether this region compacts `key`, if it is busy.
 pub(super) fn leads(shared: &Shared, key: &Key) -> bool {
-    shared.regions().is_none_or(|regions| shared.partners_of(key).all(|partner| regions.id < partner))
+    leader(shared, key).is_none()
+}
+
+/// The other region that does, if any.
+fn leader(shared: &Shared, key: &Key) -> Option<RegionId> {
+    shared.partners_of(key).min().filter(|lowest| shared.regions().is_some_and(|regions| *lowest < regions.id))
 }
 
 /// Whether the rounds of all regions could fit into one pause.
@@ -48,6 +57,7 @@ impl MapCompaction {
     /// Tells the leader of a step, or all followers. `state` must be stored there first.
     pub(super) fn tell(&self, shared: &mut Shared, step: NoteStep, state: Option<&Bytes>) {
         let (regions, op) = match self.role {
+            Role::Prepares => return,
             Role::Leads(_) => (shared.partners_of(&self.key).collect(), self.op),
             Role::Follows { leader, op, .. } => (vec![leader], op),
         };
@@ -82,6 +92,7 @@ impl Reaping {
         };
         let is_busy = self.compaction.is_some();
         match (note.step, self.compaction.as_mut().filter(is_named)) {
+            (NoteStep::Pause, None) if !note.key.has_items() || leader(shared, &note.key) != Some(region) => {}
             (NoteStep::Pause, None) if is_busy => {
                 shared.call_region(Release::Now, region, RegionRequest::Note(Note { step: NoteStep::Cancel, ..note }));
             }
