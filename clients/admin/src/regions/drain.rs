@@ -30,6 +30,8 @@ pub enum Obstacle {
     Unconfirmed,
     #[error("{node} has {keys} pending keys for it, and {partitions} partitions in a full sync")]
     Sending { node: String, keys: u64, partitions: u32 },
+    #[error("it has stopped answering while the backlogs drained, and counts as lost after ten minutes of silence")]
+    Interrupted,
     #[error("only {reported} of its nodes have reported their backlog lately")]
     Unreported { reported: usize },
     #[error("its node {node} has {keys} pending keys, {partitions} partitions in a full sync and {hints} hints")]
