@@ -48,7 +48,7 @@ sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader run
 planted: ## plants bugs one by one and shows what catches each
 	cargo run --quiet --locked -p driftkv-sim --features planted --bin planted
 
-bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=leader, http, clients, maps, closed, watch, move or reap measures one thing
+bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=leader, http, clients, maps, closed, watch, regions, move or reap measures one thing
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-bench --bin driftkv-node --bin bench
 	@"$${CARGO_TARGET_DIR:-target}/release/bench"
 
@@ -69,6 +69,7 @@ test-long: ## much more of what chance decides: 20,000 seeds, as many with damag
 	for mode in leaderless leader members reaping maps; do SEEDS=4000 WATCHES=1 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	for mode in maps redis regions; do SEEDS=100000 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
+	STORM_SECONDS=300 MAP_ROLLOUTS=50 NEXTEST_PROFILE=long tests/run regions
 	cargo build --quiet --release --locked -p driftkv-node --bin driftkv-node
 	MAP_ROLLOUTS=50 COUNTER_SECONDS=60 COUNTER_INCREMENTS=1000000 COUNTER_CRASHES=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run maps
 	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::old -- --nocapture

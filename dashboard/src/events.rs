@@ -320,7 +320,7 @@ mod tests {
         scene.link("us", |_| {});
         assert_eq!(reported(&mut events, &mut scene), [""; 0], "a region that is current is no news");
         scene.link("us", |link| link.is_reachable = false);
-        assert_eq!(reported(&mut events, &mut scene), ["The region us did not answer."]);
+        assert_eq!(reported(&mut events, &mut scene), ["The region us stopped answering."]);
         scene.silent = vec![0, 1, 2];
         assert_eq!(reported(&mut events, &mut scene), ["n0, n1 and n2 did not answer."]);
         scene.silent.clear();

@@ -37,7 +37,7 @@ pub fn level(state: State) -> Level {
 pub fn event(state: State, name: &str) -> String {
     match state {
         State::Refused => format!("The exchange with the region {name} was refused."),
-        State::Unreachable => format!("The region {name} did not answer."),
+        State::Unreachable => format!("The region {name} stopped answering."),
         State::Linking => format!("The region {name} began to be linked."),
         State::Filling => format!("The first full sync with the region {name} began."),
         State::Behind => format!("The exchange with the region {name} was behind."),

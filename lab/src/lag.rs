@@ -93,7 +93,7 @@ impl Lag {
             bands: bands.to_vec(),
             kind: Kind::Lines { series: self.lines(value) },
         };
-        let lag = "The age of a region's oldest change that the other had not yet confirmed, as its nodes reported it. \
+        let lag = "The age of the oldest change that a region had yet to send to the other, as its nodes reported it. \
                    A line has a gap where nothing was waiting.";
         let backlog =
             "The keys with changes that a region had yet to send. A key counts once, however often it changed.";

@@ -98,9 +98,8 @@ function buckets({ buckets: all }) {
 }
 
 /** @param {Region} region */
-function trouble({ name, problem, unreachedBy, roundTripMs }) {
+function trouble({ problem, unreachedBy, roundTripMs }) {
   const isPartial = roundTripMs != null && unreachedBy.length > 0;
-  const told = problem && sentence(problem.startsWith(`${name} `) ? `the region ${problem}` : problem);
-  const text = [isPartial && `${list(unreachedBy, 4)} cannot reach it.`, told].filter(Boolean);
+  const text = [isPartial && `${list(unreachedBy, 4)} cannot reach it.`, problem && sentence(problem)].filter(Boolean);
   return text.length > 0 && h("p.region-problem", {}, prose(text.join(" ")));
 }

@@ -8,6 +8,7 @@
 //! - `http`: what a get over HTTP costs.
 //! - `maps`: what counters and maps cost.
 //! - `watch`: how soon watchers learn of a put, and what idle ones cost.
+//! - `regions`: what sharing with another region costs, and how soon writes arrive.
 //! - `clients`: each client beside its bare stub.
 //! - `moving`: a partition on its way to another node.
 //! - `turns`: how two clusters are compared.
@@ -24,6 +25,7 @@ pub mod http;
 pub mod leader;
 pub mod maps;
 pub mod moving;
+pub mod regions;
 pub mod report;
 pub mod rest;
 pub mod runs;

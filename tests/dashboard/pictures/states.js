@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 
-import { EU } from "../support/cluster.js";
 import { eventually } from "../support/wait.js";
 
 /** @import { Cluster, Spec } from "../support/cluster.js" */
@@ -107,22 +106,6 @@ export const STATES = {
     },
   },
 
-  regions: {
-    spec: EU,
-    async reach(cluster) {
-      await share(cluster, 20);
-    },
-  },
-
-  apart: {
-    spec: EU,
-    async reach(cluster) {
-      await share(cluster, 12);
-      await cluster.inject("apart", { kind: "region-cut", region: "us" });
-      await load(cluster, 8);
-    },
-  },
-
   fifty: {
     spec: { ...FIVE, replicas: 50, partitions: 1024, zones: ["a", "b", "c", "d", "e"] },
     key: "cart",
@@ -140,18 +123,6 @@ export const STATES = {
     },
   },
 };
-
-/**
- * Starts a load on a shared bucket in both regions, and lets it run for a while.
- * @param {Cluster} cluster
- * @param {number} seconds
- */
-function share(cluster, seconds) {
-  for (const region of [cluster, cluster.other]) {
-    region?.spawn("lab", "load", "--duration=5m", "--bucket=carts", "--rate=20", "--keys=2000", "--timeout=2s");
-  }
-  return load(cluster, seconds);
-}
 
 /**
  * Sends a light load. Failed requests are part of the picture.

@@ -48,23 +48,6 @@ export class Board {
     return this.panel("Replicas").getByRole("article", name ? { name: new RegExp(`^${name},`) } : {});
   }
 
-  /**
-   * The row of another region.
-   * @param {string} name
-   */
-  link(name) {
-    return this.region("Regions").getByRole("article", { name: `Region ${name}`, exact: true });
-  }
-
-  /**
-   * One direction of the link between two regions.
-   * @param {string} from
-   * @param {string} to
-   */
-  flow(from, to) {
-    return this.region("Regions").getByRole("group", { name: `From ${from} to ${to}`, exact: true });
-  }
-
   /** @param {string} name */
   panel(name) {
     return this.page.getByRole("tabpanel", { name, exact: true });

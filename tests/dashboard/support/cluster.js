@@ -1,5 +1,5 @@
 // A real cluster, run by `driftkv up` in a folder of its own. Commands that run there find it by themselves.
-// Its nodes are demo-0, demo-1 and so on. With the spec `EU`, a second cluster runs as the region `us`.
+// Its nodes are demo-0, demo-1 and so on.
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -13,21 +13,9 @@ import { eventually } from "./wait.js";
 /** @typedef {{ replicas: number } & Record<string, unknown>} Spec The `spec` of a KVCluster. */
 
 const PORTS_PER_NODE = 10;
-const REGION_DELAY = "--region-delay=40ms";
-const SERVES = /Ctrl-C stops all nodes/;
-
-/** The region `eu`, which shares two buckets with `us`. */
-export const EU = { replicas: 3, allowFaults: true, region: "eu", buckets: shared("us") };
-
-/** @param {string} region */
-function shared(region) {
-  return ["carts", "sessions"].map((name) => ({ name, regions: [region] }));
-}
 
 export class Cluster {
   folder = mkdtempSync(join(tmpdir(), "driftkv-dashboard-"));
-  /** @type {Cluster | undefined} The other region. */
-  other;
   /** @type {Program[]} */
   #programs = [];
   /** @type {Map<string, number>} The process ids of the nodes that stand still. */
@@ -42,7 +30,7 @@ export class Cluster {
   static async start(spec, nodesMax = spec.replicas) {
     const cluster = new Cluster(await claimPorts(nodesMax * PORTS_PER_NODE));
     try {
-      await (spec.region ? cluster.#runWithOther(spec) : cluster.run(spec).said(SERVES));
+      await cluster.run(spec).said(/Ctrl-C stops all nodes/);
     } catch (error) {
       await cluster.remove();
       throw error;
@@ -59,23 +47,12 @@ export class Cluster {
   /**
    * Starts `driftkv up`, on the data of its last run if there was one.
    * @param {Spec} spec
-   * @param {string[]} flags
    */
-  run(spec, ...flags) {
+  run(spec) {
     const manifest = { apiVersion: "driftkv.io/v1alpha1", kind: "KVCluster", metadata: { name: "demo" }, spec };
     writeFileSync(join(this.folder, "cluster.yaml"), JSON.stringify(manifest));
-    const words = ["up", "--file=cluster.yaml", `--base-port=${this.basePort}`, ...flags];
-    this.#programs.unshift(new Program(this.folder, words));
+    this.#programs.unshift(new Program(this.folder, ["up", "--file=cluster.yaml", `--base-port=${this.basePort}`]));
     return this.up;
-  }
-
-  /** @param {Spec} spec */
-  async #runWithOther(spec) {
-    const other = (this.other = new Cluster(await claimPorts(spec.replicas * PORTS_PER_NODE)));
-    const ours = { ...spec, regions: [{ name: "us", address: other.endpoint("demo-0") }] };
-    const regions = [{ name: "eu", address: this.endpoint("demo-0") }];
-    const theirs = { ...spec, region: "us", regions, buckets: shared("eu") };
-    await Promise.all([this.run(ours, REGION_DELAY).said(SERVES), other.run(theirs, REGION_DELAY).said(SERVES)]);
   }
 
   get up() {
@@ -206,7 +183,7 @@ export class Cluster {
   async remove() {
     this.#thawAll();
     process.off("exit", this.#thawAll);
-    await Promise.all([this.other?.remove(), ...this.#programs.map((program) => program.stop())]);
+    await Promise.all(this.#programs.map((program) => program.stop()));
     rmSync(this.folder, { recursive: true });
   }
 }

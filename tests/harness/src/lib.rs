@@ -1,6 +1,7 @@
 //! What the tests and benchmarks of real processes share.
 //!
 //! - `cluster` starts, kills, stops and restarts nodes on loopback.
+//! - `regions` links two clusters, and tries them.
 //! - `command` runs `driftkv`, and keeps a `driftkv up` running.
 //! - `binaries` finds the programs that were built.
 //! - `drivers` uses the clients of all languages alike.
@@ -35,6 +36,7 @@ pub mod ports;
 pub mod processors;
 pub mod proxy;
 pub mod reaping;
+pub mod regions;
 pub mod resp;
 pub mod segments;
 pub mod skip;

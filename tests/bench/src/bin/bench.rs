@@ -7,7 +7,7 @@
 //! `ONLY=clients` measures only the clients, each beside its bare stub.
 //! `ONLY=closed` measures only what TLS and a token cost, and `ONLY=maps` only counters and maps.
 //! `ONLY=http` measures only what a get over HTTP costs, and `ONLY=leader` only what a leader costs.
-//! `ONLY=watch` measures watches instead.
+//! `ONLY=watch` measures watches instead. `ONLY=regions` measures two regions, with cuts of `BENCH_CUT_SECONDS` (600).
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,6 +20,7 @@ use driftkv_bench::bench::http::http_costs;
 use driftkv_bench::bench::leader::leader_costs;
 use driftkv_bench::bench::maps::map_costs;
 use driftkv_bench::bench::moving::moved;
+use driftkv_bench::bench::regions::{Sizes, print_figures};
 use driftkv_bench::bench::report::{HEADER, Machine, Report, full_lines, idle_line, row};
 use driftkv_bench::bench::rest::{full, idle};
 use driftkv_bench::bench::runs::{Bench, Kind, Run};
@@ -153,7 +154,13 @@ async fn main() -> Result<(), Failure> {
         println!("{}", watch_costs(keys, VALUE_BYTES, Duration::from_secs(seconds)).await);
         return Ok(());
     }
-    let report = measure(seconds, keys, number("BENCH_FULL_KEYS", 1_000_000)?, move_mib).await?;
+    let full_keys = number("BENCH_FULL_KEYS", 1_000_000)?;
+    if env::var("ONLY").is_ok_and(|part| part == "regions") {
+        let [time, cut] = [seconds, number("BENCH_CUT_SECONDS", 600)?].map(Duration::from_secs);
+        print_figures(Sizes { keys, time, cut, full_keys: usize::try_from(full_keys)? }).await;
+        return Ok(());
+    }
+    let report = measure(seconds, keys, full_keys, move_mib).await?;
     println!("{}", report.targets());
     println!("{}", save(&report)?.display());
     Ok(())

@@ -18,6 +18,7 @@ mod maps;
 mod members;
 mod reaping;
 mod redis;
+mod regions;
 mod rolling;
 mod secured;
 mod seen;

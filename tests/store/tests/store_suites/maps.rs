@@ -3,7 +3,7 @@
 //! `storm` and `size` say which variables make them run at their full size.
 
 mod buckets;
-mod busy;
+pub mod busy;
 mod calls;
 mod members;
 mod size;

@@ -8,6 +8,7 @@ mod back;
 mod formats;
 mod maps;
 mod redis;
+mod regions;
 mod repair;
 mod secured;
 mod watches;

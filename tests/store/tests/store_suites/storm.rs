@@ -6,9 +6,9 @@
 //! (30) is the length of the storm. `SEED` chooses what happens, and is printed. Timing is real, so
 //! a seed repeats the plan but not the run.
 
-mod chaos;
-mod history;
-mod load;
+pub mod chaos;
+pub mod history;
+pub mod load;
 mod power;
 
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub fn setting(name: &str, or: u64) -> u64 {
 
 /// Nodes log which commits were synced, because `power::cut_unsynced` needs that. Short timeouts
 /// let the load go on around dead nodes.
-fn observed(shape: Shape) -> Shape {
+pub fn observed(shape: Shape) -> Shape {
     shape
         .with("--log-level", "info,driftkv_node::store=trace")
         .with("--replica-timeout", "300ms")

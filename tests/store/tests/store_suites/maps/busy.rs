@@ -15,7 +15,7 @@ use crate::storm::setting;
 const COUNTERS: usize = 100;
 const REAP_AFTER_SECONDS: u64 = 8;
 
-async fn largest_record_bytes(cluster: &Cluster) -> f64 {
+pub async fn largest_record_bytes(cluster: &Cluster) -> f64 {
     let mut largest = 0.0;
     for node in 0..3 {
         largest = Page::fetch(cluster, node).await.sum("driftkv_largest_record_bytes", &[]).max(largest);

@@ -29,6 +29,8 @@ pub enum Needs {
     ReadAll,
     Admin,
     Membership,
+    /// The token of the region that the caller names.
+    Region,
 }
 
 pub struct Row {
@@ -50,11 +52,13 @@ pub fn rows(bootstrap: v1::BootstrapRequest, token: String) -> Vec<Row> {
     let list = MessageRequest::ListServices(String::new());
     let reflect = ServerReflectionRequest { message_request: Some(list), ..Default::default() };
     let probe = v1::PeerFrame { handshake: Some(v1::Handshake::default()), ..Default::default() };
+    let garbled = v1::RegionFrame { data: Bytes::from_static(&[0xff]), has_more: false };
     let mut rows = vec![
         row("grpc.health.v1.Health/Check", "", Needs::Nothing, check.clone()),
         row("grpc.health.v1.Health/Watch", "", Needs::Nothing, check),
         row("grpc.reflection.v1.ServerReflection/ServerReflectionInfo", "", Needs::Identity, reflect.clone()),
         row("grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", "", Needs::Identity, reflect),
+        Row { served: Code::InvalidArgument, ..row("driftkv.v1.Regions/Exchange", "", Needs::Region, garbled) },
         row("driftkv.v1.Peer/Foreground", "", Needs::Membership, probe.clone()),
         row("driftkv.v1.Peer/Background", "", Needs::Membership, probe),
         row("driftkv.v1.Peer/Script", "", Needs::Membership, v1::ScriptRequest { sha1: vec![0; 20].into() }),
@@ -190,6 +194,7 @@ impl Row {
     /// Sends the request, and returns the error in the first reply or at the end of the call.
     pub async fn send(&self, channel: &Channel, token: Option<&str>) -> Result<(), Status> {
         let mut request = Request::new(tokio_stream::once(self.message.clone()));
+        request.metadata_mut().insert(driftkv_proto::peer::REGION_METADATA, "us".parse().unwrap());
         if let Some(token) = token {
             request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
         }

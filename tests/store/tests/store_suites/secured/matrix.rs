@@ -91,6 +91,7 @@ fn expected(mode: SecurityMode, port: Port, (wire, token): (Wire, Token), needs:
         (_, Port::Peer, _) => Outcome::NoConnection,
         _ if needs == Needs::Nothing => served,
         (Required, _, Wire::Clear) => Outcome::Refused("clear_text"),
+        _ if token == Some("admin") && is_here && needs == Needs::Region => Outcome::Refused("no_right"),
         _ if token == Some("admin") => served,
         (_, Port::Client, Wire::Clear) if token.is_some() => Outcome::Refused("clear_text"),
         (Optional, Port::Client, _) if token.is_none() => served,

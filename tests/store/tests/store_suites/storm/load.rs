@@ -23,7 +23,7 @@ use tokio::time::{sleep, timeout};
 use super::history::{History, Id, Outcome, Write};
 
 const KEYS: u64 = 40;
-const BUCKET: &str = "storm";
+pub const BUCKET: &str = "storm";
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between a writer's requests, because a loaded machine must have time for the cluster
 /// as well.
