@@ -39,7 +39,7 @@ test-clients: ## the clients in Python and Go, the HTTP API, the manual's exampl
 test-dashboard: ## the dashboard in a browser, on real nodes; installs its tools (Chromium, micromamba); ONLY=parts chooses
 	@tests/dashboard/run $(ONLY)
 
-pictures: ## photographs the dashboard in light and dark, in target/pictures; ONLY='healthy cut hints growing leader fifty silent' chooses
+pictures: ## photographs the dashboard in light and dark, in target/pictures; ONLY='healthy cut hints growing leader fifty silent regions apart' chooses
 	@tests/dashboard/run --pictures $(ONLY)
 
 sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied, MODE=maps those with maps, MODE=redis those with Redis keys, MODE=regions several that share a bucket; DAMAGE=1 adds damaged records, WATCHES=1 clients that watch; SCENE=NAME plays a script

@@ -228,6 +228,7 @@ fn only_one_region_has_given_a_third_up(stage: &mut Stage) {
     stage.world.wan.holds.push((1, is_grants));
     stage.pass(1_000);
     stage.add(2, COUNTED);
+    stage.until("the increment is relayed", |world| !world.stored(0, &counter()).is_empty());
     stage.add(0, COUNTED);
     let grants = stage.held(1, is_grants);
     stage.world.wan.holds.push((1, is_no_greeting));
