@@ -155,6 +155,16 @@ fn a_rolled_back_disk_may_keep_a_reaped_value_that_its_node_never_shows() {
 }
 
 #[test]
+fn the_writers_of_a_reaped_key_do_not_go_round_three_regions() {
+    assert_eq!(check(1207, Mode::Regions).err(), None);
+}
+
+#[test]
+fn a_node_that_has_lost_a_pending_key_ends_no_wait_for_it() {
+    assert_eq!(check(1447, Mode::Regions).err(), None);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     for (seed, mode) in (0..7).zip([Mode::Regions; 2].into_iter().chain([Mode::Members; 5])) {
         let options = Options { is_traced: true, mode, ..Options::default() };

@@ -250,7 +250,8 @@ fn progress(shared: &Shared, partner: Option<&Partner>, hints: &Hints) -> Progre
 
 fn problem(shared: &Shared, name: &str, link: &Link, partner: Option<&Partner>) -> Option<String> {
     let Some(greeting) = link.greeting.as_ref().filter(|_| shared.is_live(link)) else {
-        let silence = || Some(format!("{name} has not answered; check its address and the network"));
+        let is_late = link.answered_at.until(shared.now()) >= shared.region_timeout_ms();
+        let silence = || is_late.then(|| format!("{name} has not answered; check its address and the network"));
         return link.objection.clone().or_else(|| link.trouble.clone()).or_else(silence);
     };
     let reached = shared.other_members().into_iter().filter(|member| shared.reaches(*member)).count();

@@ -266,7 +266,8 @@ impl Oracle {
                     broken.push((Invariant::ChangesStay, format!("{amount:#x} is missing in {name:?}")));
                 }
             }
-            if is_sure(sent) {
+            // The first attempt of a retried increment may be in a region that was lost.
+            if is_sure(sent) && sent.adds.is_none_or(|(name, _)| name != RETRIED) {
                 let back = self.removed_by(sent) & count_in(key, last, COUNTED, wall_ms);
                 broken.extend((back != 0).then(|| (Invariant::RemovedForGood, format!("{back:#x} was removed"))));
                 broken.extend(check_write(sent, *request, last, &all));

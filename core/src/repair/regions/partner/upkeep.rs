@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::Partner;
-use crate::base::id::RegionId;
+use crate::base::id::{PartitionId, RegionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Pair, RecordId, Space, Store, StoreError, after};
 use crate::base::time::Time;
@@ -80,7 +80,10 @@ impl Upkeep {
                 partner.postpone(shared, id)
             }
             Ok(())
-        })
+        })?;
+        // Order: before any member asks, because a key that is not pending counts as delivered.
+        self.sync_after_loss(partners, store, shared);
+        Ok(())
     }
 
     /// These regions were given up.
@@ -124,7 +127,8 @@ impl Upkeep {
             self.due_at = shared.now().plus(shared.settings.region_interval_ms);
             let now = shared.now();
             shared.links.paused.retain(|_, until| *until > now);
-            self.begin_syncs(partners, store, shared);
+            self.sync_after_loss(partners, store, shared);
+            self.verify_weekly(partners, store, shared);
             self.ask_for_lost(partners, shared, healing);
         }
     }
@@ -141,29 +145,25 @@ impl Upkeep {
         }
     }
 
-    fn begin_syncs(&mut self, partners: &mut BTreeMap<RegionId, Partner>, store: &mut dyn Store, shared: &Shared) {
+    fn sync_after_loss(&mut self, partners: &mut BTreeMap<RegionId, Partner>, store: &dyn Store, shared: &Shared) {
         let lost_count = store.lost_pending_keys();
-        let has_lost =
-            std::mem::replace(&mut self.lost_count, lost_count) != lost_count && !planted(Bug::LostBacklogIgnored);
+        if std::mem::replace(&mut self.lost_count, lost_count) != lost_count && !planted(Bug::LostBacklogIgnored) {
+            for partition in owned(shared) {
+                partners.values_mut().for_each(|partner| partner.syncs.begin(partition, 0, clock(shared), false));
+            }
+        }
+    }
+
+    fn verify_weekly(&mut self, partners: &mut BTreeMap<RegionId, Partner>, store: &mut dyn Store, shared: &Shared) {
         // A wall clock that was set back by more than the interval must not put the next one off.
         let is_week_over = |at_ms: u64| shared.wall_ms().abs_diff(at_ms) >= shared.settings.full_sync_interval_ms;
-        let verifies = self.verified_ms.is_some_and(is_week_over);
-        if !partners.is_empty() && (verifies || self.verified_ms.is_none()) {
-            self.verified_ms = Some(shared.wall_ms());
-            store.put(
-                Space::Meta,
-                Bytes::from_static(VERIFIED),
-                Bytes::copy_from_slice(&shared.wall_ms().to_be_bytes()),
-            );
+        if partners.is_empty() || !self.verified_ms.is_none_or(is_week_over) {
+            return;
         }
-        let owned = shared.ring.iter().flat_map(|ring| ring.owned_by(shared.me())).filter(|_| has_lost || verifies);
-        for partition in owned.copied() {
-            for partner in partners.values_mut() {
-                if has_lost {
-                    partner.syncs.begin(partition, 0, clock(shared), false)
-                } else {
-                    partner.syncs.verify(partition)
-                }
+        store.put(Space::Meta, Bytes::from_static(VERIFIED), Bytes::copy_from_slice(&shared.wall_ms().to_be_bytes()));
+        if self.verified_ms.replace(shared.wall_ms()).is_some() {
+            for partition in owned(shared) {
+                partners.values_mut().for_each(|partner| partner.syncs.verify(partition));
             }
         }
     }
@@ -182,6 +182,10 @@ impl Upkeep {
             self.wanted.retain(|_, count| *count < WANTS_MAX);
         }
     }
+}
+
+fn owned(shared: &Shared) -> impl Iterator<Item = PartitionId> {
+    shared.ring.iter().flat_map(|ring| ring.owned_by(shared.me())).copied()
 }
 
 /// Shows `take` all pairs of a range, without holding them in memory together.
