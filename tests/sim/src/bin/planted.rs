@@ -186,16 +186,14 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 /// The same between regions.
 const REGIONS: &[(Bug, Invariant)] = &[
     (Bug::OnlyCoordinatorNotes, Invariant::RegionsConverge),
-    (Bug::ConfirmationEndsNewerState, Invariant::RegionsConverge),
     (Bug::EveryBucketOffered, Invariant::OnlySharedKeysLeave),
     (Bug::NoFullSyncAtLink, Invariant::RegionsConverge),
-    (Bug::FullBacklogForgets, Invariant::RegionsConverge),
     (Bug::WaitEndsAtOnce, Invariant::WaitsAreTrue),
     (Bug::OwnExpiryCounts, Invariant::ExpiriesAreKept),
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 75] = [
+const SCRIPTED: [(Bug, Invariant, &str); 77] = [
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
     (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_does_not_lose_its_ttl"),
     (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
@@ -256,6 +254,8 @@ const SCRIPTED: [(Bug, Invariant, &str); 75] = [
     (Bug::CombinedActorCountStartsAnew, Invariant::RemovedForGood, "a_reader_removes_between_grant_and_drop"),
     (Bug::CombiningForgetsWriters, Invariant::CountedOnce, "a_reader_counts_between_grant_and_drop"),
     (Bug::ForgetsWritersWithDots, Invariant::RemovedForGood, "a_reader_misses_the_end_of_a_baseline"),
+    (Bug::ConfirmationEndsNewerState, Invariant::RegionsConverge, "a_key_changes_while_its_state_crosses"),
+    (Bug::FullBacklogForgets, Invariant::RegionsConverge, "more_keys_change_than_the_backlog_holds"),
     (Bug::NoFullSyncAfterMove, Invariant::RegionsConverge, "the_only_reader_is_replaced_in_a_cut"),
     (Bug::LostBacklogIgnored, Invariant::RegionsConverge, "a_pending_key_is_damaged"),
     (Bug::NoRelay, Invariant::RegionsConverge, "a_lost_region_has_reached_only_one_other"),
@@ -308,7 +308,9 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, 1408),
     (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue, 204),
     (Bug::DedupRecordsEndWithTheirWriter, Invariant::RetriesAreRecognised, 2),
+    (Bug::OnlyCoordinatorNotes, Invariant::RegionsConverge, 73),
     (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 12),
+    (Bug::OwnExpiryCounts, Invariant::ExpiriesAreKept, 193),
     (Bug::UnknownWritersPileUp, Invariant::RecordsStaySmall, 26),
     (Bug::ActorCountOutlivesEpoch, Invariant::ChangesStay, 150),
 ];

@@ -31,6 +31,8 @@ macro_rules! scenes {
 }
 
 const SCENES: &[Scene] = scenes![
+    a_key_changes_while_its_state_crosses: [ONE, ONE],
+    more_keys_change_than_the_backlog_holds: [ONE, ONE],
     the_only_reader_is_replaced_in_a_cut: [ONE, ONE],
     a_pending_key_is_damaged: [ONE, ONE],
     a_lost_region_has_reached_only_one_other: [ONE, ONE, ONE],
@@ -84,6 +86,20 @@ fn is_grants(request: &RegionRequest) -> bool {
 
 fn is_no_greeting(request: &RegionRequest) -> bool {
     !matches!(request, RegionRequest::Greet(_))
+}
+
+fn a_key_changes_while_its_state_crosses(stage: &mut Stage) {
+    stage.put(0, &plain());
+    stage.until("the value crosses", |world| !world.stored(1, &plain()).is_empty());
+    stage.put(0, &plain());
+}
+
+fn more_keys_change_than_the_backlog_holds(stage: &mut Stage) {
+    stage.world.tuning.pending_keys_max = 2;
+    restart(&mut stage.world, 0);
+    stage.rest();
+    cut_regions(&mut stage.world, 0, 1, Cut::Broken);
+    shared_keys()[..2].iter().for_each(|key| stage.put(0, key));
 }
 
 fn the_only_reader_is_replaced_in_a_cut(stage: &mut Stage) {
