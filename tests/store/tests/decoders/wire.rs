@@ -5,7 +5,7 @@ use bytes::Bytes;
 use driftkv_core::id::Key;
 use driftkv_node::peers::frames::{Assembly, Framer};
 use driftkv_proto::v1::{self, change::What};
-use driftkv_wire::{admin, client, from_wire, to_wire};
+use driftkv_wire::{admin, client, from_wire, regions, to_wire};
 use proptest::prelude::any;
 use proptest::proptest;
 use proptest::sample::Index;
@@ -64,7 +64,33 @@ fn bootstrap() -> Bytes {
     request.encode_to_vec().into()
 }
 
+/// One call of each kind that has keys.
+fn region_calls() -> Vec<Bytes> {
+    use v1::region_call::Request::{Grants, Note, Offer, States};
+    let (bucket, key) = (Bytes::from("b"), Bytes::from("k"));
+    let note = v1::RegionNote { bucket: bucket.clone(), key: key.clone(), op: 1, step: 3, item_hash: 2 };
+    let state = v1::RegionState { bucket: bucket.clone(), key: key.clone(), state: Bytes::from("state") };
+    let requests = [
+        Offer(v1::RegionHashes { positions: vec![1, 2], item_hashes: vec![3, 4] }),
+        States(v1::RegionStates { token: Some(Default::default()), states: vec![state; 2], note: Some(note.clone()) }),
+        Grants(v1::RegionGrants { grants: vec![v1::RegionGrant { bucket, key, ..Default::default() }] }),
+        Note(note),
+    ];
+    requests
+        .map(|request| v1::RegionCall { op: 1, from: 2, to: 3, request: Some(request) }.encode_to_vec().into())
+        .into()
+}
+
 proptest! {
+    #[test]
+    fn what_other_regions_send(which in any::<Index>(), edits in edits()) {
+        let bytes = apply(&region_calls(), which, &edits);
+        let _ = bounded(|| v1::RegionReply::decode(bytes.clone()).map(regions::reply_from_wire));
+        if let Ok(Ok(call)) = bounded(|| v1::RegionCall::decode(bytes).map(regions::call_from_wire)) {
+            assert_eq!(regions::call_from_wire(regions::call_to_wire(call.clone())), Ok(call));
+        }
+    }
+
     #[test]
     fn what_clients_and_operators_send(which in any::<Index>(), edits in edits()) {
         let bytes = apply(&requests(), which, &edits);
