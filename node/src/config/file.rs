@@ -86,6 +86,7 @@ settings! {
     #[serde(alias = "redis-database")]
     redis_databases: Vec<DeclaredDatabase>,
     reap_after: Span,
+    pending_keys_max: u32,
     replica_timeout: Span,
     in_flight_max: u32,
     connections_max: u32,
@@ -93,6 +94,7 @@ settings! {
     memtable_bytes: Size<u64>,
     cache_bytes: Size<u64>,
     allow_faults: bool,
+    region_delay: Span,
     otlp_endpoint: String,
     otlp_sample: Ratio,
     log_format: LogFormat,

@@ -239,7 +239,7 @@ pub struct Flags {
     pub reap_after: Option<Span>,
     /// How many changed keys may wait for one other region. Further changes are found by comparing hashes
     #[arg(long, env = "DRIFTKV_PENDING_KEYS_MAX", help_heading = WORK, value_name = "COUNT",
-          value_parser = clap::value_parser!(u32).range(2..), default_value_t = 1 << 20)]
+          default_value_t = 1 << 20)]
     pub pending_keys_max: u32,
     /// Time after which a silent replica is suspected and a fallback is asked instead
     #[arg(long, env = "DRIFTKV_REPLICA_TIMEOUT", help_heading = WORK, value_name = "DURATION",

@@ -214,6 +214,7 @@ impl Problems {
 
     fn resources(&mut self, flags: &Flags) {
         self.range("--in-flight-max", flags.in_flight_max.into(), 1..=IN_FLIGHT_CEILING);
+        self.range("--pending-keys-max", flags.pending_keys_max.into(), 2..=1 << 26);
         self.range("--connections-max", flags.connections_max.into(), 16..=1 << 20);
         if flags.index_bytes_max == Some(0) {
             self.add("--index-bytes-max is 0; allowed is 1 or more");

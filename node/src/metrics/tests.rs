@@ -155,7 +155,12 @@ fn the_table_in_the_docs_has_each_metric_with_its_type_and_labels_and_no_other()
 /// A family without a sample would be missing on the page, and so in every comparison.
 #[test]
 fn whatever_is_registered_is_on_the_page_that_the_table_is_compared_with() {
-    let sources = [include_str!("../metrics.rs"), include_str!("scrape.rs"), include_str!("store.rs")];
+    let sources = [
+        include_str!("../metrics.rs"),
+        include_str!("scrape.rs"),
+        include_str!("store.rs"),
+        include_str!("regions.rs"),
+    ];
     let registered: usize = sources.iter().map(|source| source.matches("registry.register").count()).sum();
     assert_eq!(families(&page()).len(), registered);
 }
