@@ -32,7 +32,11 @@ fn manifests() -> Vec<(String, Bytes)> {
     let is_manifest = |text: &Bytes| Experiment::parse(std::str::from_utf8(text).unwrap()).is_err();
     let all: Vec<_> = examples().into_iter().filter(|(_, text)| is_manifest(text)).collect();
     assert!(!all.is_empty());
-    all
+    // A file with several regions has a manifest for each.
+    let documents = |(path, bytes): (String, Bytes)| {
+        text(&bytes).split("\n---\n").map(|one| (path.clone(), Bytes::from(one.to_owned()))).collect::<Vec<_>>()
+    };
+    all.into_iter().flat_map(documents).collect()
 }
 
 /// What a node reads from a configuration file with this text.
