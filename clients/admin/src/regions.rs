@@ -1,7 +1,7 @@
 //! The other regions of a cluster. The command, the dashboard and the operator share these rules, so that they agree.
 //! - [`to_wire`], [`from_wire`] and [`needs_order`]: what is declared, and whether the layout has it
 //! - [`summarize`]: the state, lag and backlog of each region
-//! - [`Arrival`] and [`may_give_up`]: whether writes have arrived, and whether a region can go without loss
+//! - [`Arrival`]: whether writes have arrived, and whether a region can go without loss
 //!
 //! Invariant: all functions are pure. Time is an argument.
 //! Not here: asking the nodes, and advice for people (`cli/commands/src/region/`).
@@ -11,7 +11,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
-pub use drain::{Arrival, GiveUp, Obstacle, may_give_up};
+pub use drain::{Arrival, GiveUp, Obstacle};
 pub use driftkv_config::regions::{Declaration, RegionError, check_name};
 use driftkv_proto::v1::{Layout, Region, RegionDeclaration, SharedBucket};
 pub use summary::{BEHIND_MS, Backlog, State, Summary, summarize};

@@ -120,14 +120,6 @@ impl Arrival {
     }
 }
 
-/// Whether `region` may be given up, for a caller that remembers only how long it has `waited`. Unlike
-/// [`Arrival::look_to_give_up`], it takes a write whose hint was handed over meanwhile for a new write.
-pub fn may_give_up(layout: &Layout, members: &[&StatusReply], region: &str, waited: Duration) -> GiveUp {
-    let ours = backlogs(layout, members, region)
-        .and_then(|backlogs| no_hints(backlogs.iter()).and_then(|()| all_younger(&backlogs, waited)));
-    verdict(layout, members, region, waited, ours)
-}
-
 fn verdict(
     layout: &Layout,
     members: &[&StatusReply],

@@ -58,7 +58,10 @@ fn look(arrival: &mut Arrival, layout: &Layout, members: &[StatusReply], second:
 }
 
 fn give_up(members: &[StatusReply], waited_ms: u64) -> GiveUp {
-    may_give_up(&linked(), &members.iter().collect::<Vec<_>>(), "us", Duration::from_millis(waited_ms))
+    let (mut arrival, members) = (Arrival::new("us"), members.iter().collect::<Vec<_>>());
+    let mut look = |at| arrival.look_to_give_up(&linked(), &members, at, at);
+    look(Duration::ZERO);
+    look(Duration::from_millis(waited_ms))
 }
 
 #[test]
