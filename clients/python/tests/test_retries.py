@@ -58,8 +58,9 @@ def test_an_attempt_that_the_client_has_interrupted_is_repeated_at_the_same_node
     assert script.calls[1].request.is_retry
 
 
-def test_a_node_whose_server_notices_the_deadline_first_is_silent_too() -> None:
-    script = Script(from_status("a:1", StatusCode.CANCELLED, "Timeout expired", ()), kv.PutReply())
+@pytest.mark.parametrize("details", ["Timeout expired", "Timeout%20expired"])
+def test_a_node_whose_server_notices_the_deadline_first_is_silent_too(details: str) -> None:
+    script = Script(from_status("a:1", StatusCode.CANCELLED, details, ()), kv.PutReply())
     put(script)
     assert [call.address for call in script.calls] == ["a:1", "b:1"]
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
+from urllib.parse import unquote
 
 from google.protobuf.message import DecodeError
 from grpc import StatusCode
@@ -105,7 +106,8 @@ def from_status(
                 break
             is_passing = code in (StatusCode.UNAVAILABLE, StatusCode.RESOURCE_EXHAUSTED)
             return from_node(error, errors.Unavailable if is_passing else errors.Error)
-    details = details or code.name
+    # A status that comes at the deadline may still be percent-encoded, as it was on the wire.
+    details = unquote(details) if details else code.name
     if code is StatusCode.UNIMPLEMENTED:
         advice = "check that it is a client port, and upgrade the nodes"
         return Failure(errors.Unsupported, f"{address} does not know this call; {advice}")
