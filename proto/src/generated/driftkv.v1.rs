@@ -1879,11 +1879,8 @@ pub struct Relay {
     pub region: u64,
     #[prost(uint64, tag = "3")]
     pub layout_version: u64,
-    /// of each pending key of `check`
-    #[prost(uint32, repeated, tag = "15")]
-    pub ages_ms: ::prost::alloc::vec::Vec<u32>,
     /// of `flush`
-    #[prost(uint32, tag = "16")]
+    #[prost(uint32, tag = "15")]
     pub timeout_ms: u32,
     #[prost(oneof = "relay::Kind", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub kind: ::core::option::Option<relay::Kind>,
