@@ -12,7 +12,7 @@
 //!
 //! Of a map that lives, readers also drop the dead items and combine the per-actor counts (`data/map/combine`).
 //! One that is never idle (`reap/busy`) is paused for that (`reap/compaction`, `reap/pause`).
-//! A key that is shared also needs the grants of the other regions (`reap/regions`, `reap/deferred`).
+//! A key that is shared also needs the grants of the other regions (`reap/regions`, `reap/deferred`, `reap/dropped`).
 //!
 //! Invariant: when all members have granted a key, older states of it exist only on the network, and nobody
 //! takes those. So `node/reaping` must know all that holds a state, and `Message::is_stamped` all that sends one.
@@ -22,6 +22,7 @@ mod blockers;
 mod busy;
 mod compaction;
 mod deferred;
+mod dropped;
 mod grant;
 mod offer;
 mod pause;
@@ -53,6 +54,7 @@ use crate::shared::message::{Candidate, Mark, Message, Reap};
 use crate::shared::outbox::Release;
 use backlog::Backlog;
 use compaction::MapCompaction;
+pub(crate) use dropped::Dropped;
 pub(crate) use grant::{Busy, InUse};
 pub(crate) use offer::Offer;
 pub(crate) use pause::Waiting;
@@ -74,6 +76,7 @@ pub(crate) struct Reaping {
     rounds: round::Rounds,
     agreements: regions::Agreements,
     deferred: deferred::Deferred,
+    dropped: Dropped,
     refusals: stamps::Refusals,
     grants: stamps::Grants,
     /// What this node has said for its present mark; empty if it was not asked in this boot.
@@ -105,6 +108,7 @@ impl Reaping {
             rounds: Default::default(),
             agreements: Default::default(),
             deferred: Default::default(),
+            dropped: Default::default(),
             refusals: Default::default(),
             grants: Default::default(),
             granted: Vec::new(),
@@ -152,6 +156,10 @@ impl Reaping {
     /// Takes out the keys that were reaped since the last call.
     pub(crate) fn take_reaped(&mut self) -> Vec<Key> {
         std::mem::take(&mut self.reaped)
+    }
+
+    pub(crate) fn dropped(&self) -> &Dropped {
+        &self.dropped
     }
 
     pub(crate) fn restore_floor(&self) -> Mark {
@@ -290,7 +298,8 @@ impl Reaping {
             let staying: BTreeSet<Actor> = next.writers().map(|(writer, _)| writer).collect();
             let dead: Vec<Actor> =
                 state.writers().map(|(writer, _)| writer).filter(|writer| !staying.contains(writer)).collect();
-            if next.is_empty() {
+            let is_removed = next.is_empty();
+            if is_removed {
                 replica.covered.forget(replica.store, &key, &state)?;
                 self.keys_removed += 1;
             } else {
@@ -319,6 +328,9 @@ impl Reaping {
             replica.cause = Cause::Repair;
             self.compaction.iter_mut().filter(|it| it.key == key).for_each(|it| it.is_dropped = true);
             self.backlog.was_reaped(hash);
+            if replica.shared.is_shared(&key) {
+                self.dropped.note(replica.shared, &key, hash, is_removed);
+            }
             self.reaped.push(key);
         }
         Ok(())

@@ -176,7 +176,8 @@ impl Regions {
         let (release, kind) = match (kind, partner) {
             (RelayKind::Confirm, _) => (Release::Now, RelayKind::Confirmed),
             (RelayKind::Has(records), partner) => {
-                (Release::AfterSync, RelayKind::Have(lookups::have(partner.as_deref(), store, shared, &records)))
+                let has = lookups::have(partner.as_deref(), reaping.dropped(), store, shared, &records);
+                (Release::AfterSync, RelayKind::Have(has))
             }
             (RelayKind::Check(version, records), partner) => (
                 Release::AfterSync,

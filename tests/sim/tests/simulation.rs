@@ -156,7 +156,9 @@ fn a_rolled_back_disk_may_keep_a_reaped_value_that_its_node_never_shows() {
 
 #[test]
 fn the_writers_of_a_reaped_key_do_not_go_round_three_regions() {
-    assert_eq!(check(1207, Mode::Regions).err(), None);
+    for seed in [1207, 4028, 4245] {
+        assert_eq!(check(seed, Mode::Regions).err(), None, "seed {seed}");
+    }
 }
 
 #[test]

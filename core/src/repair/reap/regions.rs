@@ -13,15 +13,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::Reaping;
 use crate::base::id::{Key, Mark, RegionId};
 use crate::base::planted::{Bug, planted};
-use crate::base::time::Time;
 use crate::shared::Shared;
 use crate::shared::message::{Candidate, Grant, RegionRequest};
 use crate::shared::outbox::Release;
 
 /// For how many states the grants are kept.
 const STATES_MAX: usize = 1 << 17;
-/// For so many timeouts between regions, a state that was dropped is not dropped again.
-const REST_TIMEOUTS: u64 = 2;
 
 /// The position of a key and the hash of a state.
 type StateName = (u128, u64);
@@ -42,9 +39,6 @@ struct Agreement {
     theirs: Vec<(RegionId, u64)>,
     /// The time with which this region has last dropped the state.
     dropped: Option<u64>,
-    /// It is not dropped again before this. A state that comes back gives its writers to one region after the other. If
-    /// each dropped them at once, it would go round for ever.
-    rests_until: Time,
     /// The regions that have asked for the grant of this one since its last round.
     waiting: Vec<RegionId>,
 }
@@ -91,7 +85,6 @@ impl Agreements {
             let sharers_hash = sharers_hash(shared, &candidate.key);
             let agreement = self.entry(candidate, sharers_hash);
             let drops_by_ms = agreement.earliest(shared, &candidate.key, candidate.expires_ms);
-            let drops_by_ms = drops_by_ms.filter(|_| shared.now() >= agreement.rests_until);
             (candidate.key.clone(), Plan { candidate: candidate.clone(), sharers_hash, drops_by_ms })
         };
         offered
@@ -119,10 +112,7 @@ impl Agreements {
             let drops_by_ms = if planted(Bug::GrantDuringRound) { by_now } else { drops_by_ms };
             agreement.waiting.clear();
             agreement.own = agreement.own.max(Some(candidate.expires_ms));
-            if drops_by_ms.is_some() {
-                let rest_ms = REST_TIMEOUTS * shared.region_timeout_ms();
-                (agreement.dropped, agreement.rests_until) = (drops_by_ms, shared.now().plus(rest_ms));
-            }
+            agreement.dropped = drops_by_ms.or(agreement.dropped);
             for region in shared.partners_of(&candidate.key) {
                 let lacks_yours = agreement.of(region) < Some(candidate.expires_ms);
                 grants.entry(region).or_default().push(Grant {

@@ -1,7 +1,7 @@
 //! Answers the offers of other regions. The gateway asks the owners which of the hashes they have, which costs no read.
 //!
-//! Invariant: only an undamaged record on the synced disk of a slot that does not move counts as a copy. A joiner may
-//! have passed a record before its source got it.
+//! Invariant: only an undamaged record on the synced disk of a slot that does not move counts as a copy, or a state that
+//! was just reaped there. A joiner may have passed a record before its source got it.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,11 @@ use super::Post;
 use super::gateway::{Asker, by_reader};
 use super::partner::Partner;
 use crate::base::id::{Incarnation, RegionId};
-use crate::base::store::Store;
+use crate::base::store::{Entry, Store};
 use crate::base::time::Time;
 use crate::data::index::walk;
 use crate::repair::healing::partition_at;
+use crate::repair::reap::Dropped;
 use crate::shared::Shared;
 use crate::shared::message::{Delivery, Fingerprint, RegionAnswer, Relay, RelayKind};
 use crate::shared::operation::Owner;
@@ -101,17 +102,19 @@ fn write_quorum(shared: &Shared) -> u32 {
 /// Which of these records count as copies here. The region learns nothing of buckets that it does not share.
 pub(super) fn have(
     partner: Option<&Partner>,
+    dropped: &Dropped,
     store: &dyn Store,
     shared: &Shared,
     records: &[Fingerprint],
 ) -> Vec<bool> {
     let has = |&Fingerprint { position, item_hash }: &Fingerprint| {
         let (partition, me) = (partition_at(shared, position), shared.me());
+        let is_shared = |entry: &Entry| partner.is_some_and(|partner| partner.labels.contains(&entry.id.label));
+        let whole = || walk(store, position..=position).filter(|entry| is_shared(entry) && !entry.is_damaged);
         shared.is_primary(partition, me)
             && !shared.moving(partition).iter().any(|slot| slot.names(me))
-            && walk(store, position..=position)
-                .filter(|entry| partner.is_some_and(|partner| partner.labels.contains(&entry.id.label)))
-                .any(|entry| entry.description.item_hash == item_hash && !entry.is_damaged)
+            && (whole().any(|entry| entry.description.item_hash == item_hash)
+                || dropped.covers(shared.now(), item_hash, || whole().next().is_some()))
     };
     records.iter().map(has).collect()
 }

@@ -234,7 +234,9 @@ impl Partner {
                     if let Some(link) = shared.links.of.get_mut(&self.name) {
                         link.token.take_if(|token| Some(*token) == stale);
                     }
-                    self.backlog.change(id, |pending| pending.form = Form::State);
+                    // A token goes stale by a grant, after which the region may have reaped this very state.
+                    let form = if stale.is_some() { Form::Hash } else { Form::State };
+                    self.backlog.change(id, |pending| pending.form = form);
                     self.backlog.send(id, true);
                 }
             }
