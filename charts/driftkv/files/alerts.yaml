@@ -179,6 +179,7 @@ groups:
   - alert: DriftkvRegionUnreachable
     expr: >-
       max by (namespace, service, region) (driftkv_region_reachable) == 0
+      and max by (namespace, service, region) (driftkv_region_linked) == 1
       unless max by (namespace, service, region) (driftkv_region_refused) == 1
     for: 5m
     labels: {severity: warning}
@@ -186,7 +187,9 @@ groups:
       summary: "No node of {{ $labels.namespace }}/{{ $labels.service }} reaches the region {{ $labels.region }}"
       runbook_url: docs/troubleshooting.md#regionunreachable
   - alert: DriftkvRegionRefused
-    expr: max by (namespace, service, region) (driftkv_region_refused) == 1
+    expr: >-
+      max by (namespace, service, region) (driftkv_region_refused) == 1
+      and max by (namespace, service, region) (driftkv_region_linked) == 1
     for: 5m
     labels: {severity: warning}
     annotations:
@@ -201,7 +204,14 @@ groups:
     annotations:
       summary: "Writes of {{ $labels.namespace }}/{{ $labels.service }} have waited {{ $value | humanizeDuration }} for the region {{ $labels.region }}"
       runbook_url: docs/troubleshooting.md#regionbehind
-  # The next two divide the room that is left by the growth of the last half hour, and fire below a week.
+  - alert: DriftkvRegionBacklogLarge
+    expr: max by (namespace, service, region) (driftkv_region_pending_keys) > 400000
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "A node of {{ $labels.namespace }}/{{ $labels.service }} has {{ $value | humanize }} keys pending for the region {{ $labels.region }}"
+      runbook_url: docs/troubleshooting.md#regionbehind
+  # The next three divide the room that is left by the growth of the last half hour, and fire below a week.
   - alert: DriftkvRegionAwayDiskFills
     expr: >-
       clamp_min(max by (namespace, pod) (driftkv_disk_bytes{state="free"}) - max by (namespace, pod) (driftkv_disk_bytes{state="reserved"}), 0)
@@ -221,6 +231,16 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "While a region is away, the index of {{ $labels.namespace }}/{{ $labels.pod }} takes new keys for {{ $value | humanizeDuration }}"
+      runbook_url: docs/troubleshooting.md#a-region-is-away-and-room-runs-out
+  - alert: DriftkvRegionAwayQuotaFills
+    expr: >-
+      clamp_min(1 - max by (namespace, pod) (driftkv_quota_used_ratio), 0)
+      / (max by (namespace, pod) (deriv(driftkv_quota_used_ratio[30m])) > 0) < 7 * 86400
+      and max by (namespace, pod) (driftkv_region_linked == 1 and (driftkv_region_reachable == 0 or driftkv_region_refused == 1))
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "While a region is away, the fullest quota on {{ $labels.namespace }}/{{ $labels.pod }} lasts for {{ $value | humanizeDuration }}"
       runbook_url: docs/troubleshooting.md#a-region-is-away-and-room-runs-out
   - alert: DriftkvBackupHoldLasts
     expr: max by (namespace, pod) (driftkv_backup_hold) > 0

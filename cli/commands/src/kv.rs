@@ -145,7 +145,7 @@ pub fn with_regions(failure: Failure, regions: &WaitFor) -> Failure {
         return failure;
     }
     let (names, status) = (regions.wait_for.join(", "), program::command("region status"));
-    failure.and_hint(&format!("If the write was applied here, it still reaches {names} later. See `{status}`."))
+    failure.and_hint(&format!("If the write was applied here, it reaches {names} when the link works. See `{status}`."))
 }
 
 fn options(key: &KeyArgs, write: &WriteArgs, intent: Intent) -> Result<PutOptions, Failure> {

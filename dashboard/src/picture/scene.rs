@@ -71,7 +71,12 @@ impl Scene {
         self.layout.regions = Some(RegionDeclaration {
             name: "eu".to_owned(),
             regions: vec![Region { name: name.clone(), address: address.clone(), ..Region::default() }],
-            buckets: vec![SharedBucket { name: "carts".to_owned(), regions: names.clone(), linked: names }],
+            buckets: vec![SharedBucket {
+                name: "carts".to_owned(),
+                regions: names.clone(),
+                linked: names.clone(),
+                committed: names,
+            }],
         });
         let progress = |members| Some(RegionProgress { members, ..RegionProgress::default() });
         let mut link = RegionStatus {

@@ -23,6 +23,9 @@ use super::{CALLS_MAX, Network, frames};
 use crate::driver::{Handle, Job};
 use crate::security::Security;
 
+/// Where the credentials for another region come from.
+const HOW_TO_COPY: &str =
+    "copy what `kubectl driftkv region secret` prints there, or what `driftkv secure` writes there";
 /// How long opening a stream may take. It needs three round trips.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(4);
 /// A stream is replaced after one to two times this long. Otherwise all would end up at the node that has run longest.
@@ -141,10 +144,9 @@ impl Link {
                 Ok(Some((Tls::new(roots, None).map_err(|error| error.to_string())?, token.trim().to_owned())))
             }
             (None, None) if !security.is_required() => Ok(None),
-            _ => Err(format!(
-                "this node lacks {ca} or {token}; run `region secret {}` in that region, and give the result to this one",
-                self.own
-            )),
+            _ => {
+                Err(format!("this node lacks {ca} or {token}, which that region makes for {}; {HOW_TO_COPY}", self.own))
+            }
         }
     }
 }
@@ -153,10 +155,7 @@ fn explain(status: &Status) -> String {
     match (status.code(), status.source()) {
         (Code::Unimplemented, _) => "that is no client port of driftkv, or its release has no regions".to_owned(),
         (Code::Unauthenticated | Code::PermissionDenied, _) => {
-            format!(
-                "it refuses this region ({:.300}); run `region secret` there, and give the result to this one",
-                status.message()
-            )
+            format!("it refuses this region ({:.300}), so its token is needed anew; {HOW_TO_COPY}", status.message())
         }
         (_, Some(cause)) => root_cause(cause),
         (_, None) => format!("{:.300}", status.message()),

@@ -5,14 +5,15 @@
 //!
 //! The rules that compare several fields stand at `KVClusterSpec`.
 
-use driftkv_config::regions::Declaration;
+use driftkv_config::redis::Databases;
+use driftkv_config::regions::{Declaration, RegionError};
 #[cfg(feature = "crd")]
 use kube::KubeSchema;
 #[cfg(feature = "crd")]
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::KVClusterSpec;
+use super::{DatabaseSpec, KVClusterSpec};
 
 /// Another region, which is a cluster of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +80,12 @@ impl KVClusterSpec {
             addresses: self.regions.iter().map(|region| (region.name.clone(), region.address.clone())).collect(),
             buckets: shared.map(|bucket| (bucket.name.clone(), bucket.regions.iter().cloned().collect())).collect(),
         })
+    }
+
+    /// The error if a Redis database of the spec needs `PerRegion`, because its bucket is among the `shared` ones.
+    pub fn lacks_per_region(&self, shared: &Declaration) -> Option<RegionError> {
+        let databases = Databases::new(self.databases().iter().map(DatabaseSpec::for_rules).collect(), &self.into());
+        shared.check_databases(&databases.ok()?).err()
     }
 
     /// The cluster ids of the regions that the spec gives up.

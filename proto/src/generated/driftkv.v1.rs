@@ -1747,6 +1747,9 @@ pub struct RegionProgress {
     /// writes that it holds for other nodes, and which are not pending yet
     #[prost(uint64, tag = "8")]
     pub hints: u64,
+    /// it exchanges some buckets with that region, and has declared another that is not linked yet
+    #[prost(bool, tag = "9")]
+    pub is_linking: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RegionGreeting {
@@ -3631,6 +3634,9 @@ pub struct SharedBucket {
     /// those with which it is exchanged
     #[prost(string, repeated, tag = "3")]
     pub linked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// those that a declaration cannot withdraw, because they may have begun to exchange it
+    #[prost(string, repeated, tag = "4")]
+    pub committed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A missing field keeps what the layout says.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

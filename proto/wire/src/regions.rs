@@ -203,14 +203,34 @@ fn note_from_wire(m: v1::RegionNote) -> Result<Note, Malformed> {
 }
 
 fn progress_to_wire(progress: Progress) -> v1::RegionProgress {
-    let Progress { node, members, keys_pending, partitions_syncing, is_filling, lag_ms, oldest_ms, hints } = progress;
-    v1::RegionProgress { node, members, keys_pending, partitions_syncing, is_filling, lag_ms, oldest_ms, hints }
+    let Progress { node, members, keys_pending, partitions_syncing, is_filling, lag_ms, oldest_ms, hints, is_linking } =
+        progress;
+    v1::RegionProgress {
+        node,
+        members,
+        keys_pending,
+        partitions_syncing,
+        is_filling,
+        lag_ms,
+        oldest_ms,
+        hints,
+        is_linking,
+    }
 }
 
 fn progress_from_wire(m: v1::RegionProgress) -> Progress {
-    let v1::RegionProgress { node, members, keys_pending, partitions_syncing, is_filling, lag_ms, oldest_ms, hints } =
-        m;
-    Progress { node, members, keys_pending, partitions_syncing, is_filling, lag_ms, oldest_ms, hints }
+    let v1::RegionProgress {
+        node,
+        members,
+        keys_pending,
+        partitions_syncing,
+        is_filling,
+        lag_ms,
+        oldest_ms,
+        hints,
+        is_linking,
+    } = m;
+    Progress { node, members, keys_pending, partitions_syncing, is_filling, lag_ms, oldest_ms, hints, is_linking }
 }
 
 fn greeting_to_wire(greeting: Greeting) -> v1::RegionGreeting {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use driftkv_admin::regions::{self, Arrival, Declaration, GiveUp, State};
+use driftkv_admin::regions::{self, Arrival, Declaration, GiveUp, Obstacle};
 use driftkv_proto::v1::{EditLayoutRequest, Layout};
 
 use super::wait::{Look, Step, follow};
@@ -61,7 +61,7 @@ fn check_id(layout: &Layout, name: &str, id: &[u8]) -> Result<(), Failure> {
 
 /// Waits until the region may be given up. Returns whether that loses nothing.
 async fn drain(name: &str, limit: Option<Duration>, endpoints: &Endpoints) -> Result<bool, Failure> {
-    let (mut arrival, mut has_answered) = (Arrival::new(name), false);
+    let mut arrival = Arrival::new(name);
     let step = |Look { view, asked_at, answered_at }: Look<'_>| match arrival.look_to_give_up(
         &view.layout,
         &members(view),
@@ -69,12 +69,11 @@ async fn drain(name: &str, limit: Option<Duration>, endpoints: &Endpoints) -> Re
         answered_at,
     ) {
         GiveUp::Drained => Ok(Step::Done(true)),
-        GiveUp::AtOnce if !has_answered => Ok(Step::Done(false)),
-        GiveUp::AtOnce => Err(Failure::unavailable(format!("the link to {name} broke before the backlogs drained"))),
-        GiveUp::Wait(obstacle) => {
-            has_answered |= summary(view, name).is_some_and(|it| it.state != State::Unreachable);
-            Ok(Step::Wait(format!("draining {name}: {obstacle}")))
+        GiveUp::AtOnce => Ok(Step::Done(false)),
+        GiveUp::Wait(Obstacle::Interrupted) => {
+            Err(Failure::unavailable(format!("the link to {name} broke before the backlogs drained")))
         }
+        GiveUp::Wait(obstacle) => Ok(Step::Wait(format!("draining {name}: {obstacle}"))),
     };
     let advice = format!(
         "Stop the clients of {name}, have all nodes run, and repeat this. --accept-loss does not wait. {UNCHANGED}"

@@ -17,6 +17,7 @@ use crate::args::transfer::ListArgs;
 use crate::args::{DeleteArgs, Output};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
+use crate::program;
 use crate::style::{self, count};
 
 /// The time for one delete with its retries, unless `--timeout` names another.
@@ -40,13 +41,19 @@ pub async fn run(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Failure
     if args.prefix.as_ref().is_some_and(|prefix| prefix.is_empty()) {
         return Err(Failure::usage("the prefix is empty").hint("Nothing was deleted. --all-keys empties the bucket."));
     }
+    // A repeated command would not list the keys that are deleted here and still on their way.
+    if let Some(region) = args.write.regions.wait_for.first() {
+        let wait = program::command(&format!("region wait {region}"));
+        return Err(Failure::usage("--wait-for works with one key only")
+            .hint(format!("Nothing was deleted. Leave it out, and run `{wait}` afterwards.")));
+    }
     let choice = Choice { bucket: Some(bucket), prefix: args.prefix.as_deref() };
     let pages = Pages::open(&ListArgs { r: args.write.r, node: None }, choice, false, endpoints).await?;
     if args.dry_run || !args.yes {
         return preview(pages, choice, args).await;
     }
     let mut totals = Totals::default();
-    let client = endpoints.connect()?.waiting_for(&args.write.regions.wait_for);
+    let client = endpoints.connect()?;
     if let Err(failure) = delete_all(pages, &client, args, &mut totals).await {
         return Err(failure.and_hint(&format!("{}. {REPEAT}", totals.describe())));
     }

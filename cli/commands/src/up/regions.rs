@@ -1,10 +1,6 @@
 //! Makes the regions in the layout those of the manifest, while the nodes of `up` serve.
 //!
-//! Invariants:
-//! - A region that still answers is given up only after both backlogs have drained.
-//! - Once a region was given up, also by a restore, its entry counts only if its `gone` names that cluster. So an old
-//!   manifest neither declares it again nor turns us away from its successor.
-//!
+//! Invariant: a region that still answers is given up only after both backlogs have drained.
 //! Not here: several regions in one `up` (`several`), and their tokens (`secured`).
 
 use std::time::Duration;
@@ -124,10 +120,25 @@ async fn turn(plan: &Plan, declared: &Declaration, drains: &mut Drains) -> Resul
         return Ok(Turn::Done(remark));
     }
     let (declared, remarks) = without_gone(plan, declared, &view.layout);
+    if let Some(error) = plan.spec.lacks_per_region(&regions::linked_buckets(&view.layout)) {
+        let why = "A bucket stays shared until its regions are given up";
+        return Ok(Turn::Done(format!("warning: {error}. {why}. Correct the manifest, and start again\n")));
+    }
     let regions_gone = match drains.look(&view, asked_at) {
         Ok(ids) => ids,
-        // Order: the drain comes first, because the entry may have the address of the successor already.
-        Err(line) => return Ok(Turn::Wait(line)),
+        // Order: a new bucket is declared during the drain, which must include it. But the entry of a region that leaves
+        // may have the address of its successor already.
+        Err(line) => {
+            let mut meanwhile = declared;
+            for held in plan.spec.regions_gone().iter().filter_map(|id| regions::with_id(&view.layout, id)) {
+                meanwhile.addresses.entry(held.name.clone()).and_modify(|address| address.clone_from(&held.address));
+            }
+            if regions::needs_order(&meanwhile, &view.layout) {
+                let regions = Some(regions::to_wire(&meanwhile));
+                region::propose(&view, EditLayoutRequest { regions, ..EditLayoutRequest::default() }).await?;
+            }
+            return Ok(Turn::Wait(line));
+        }
     };
     if !regions_gone.is_empty() || regions::needs_order(&declared, &view.layout) {
         let regions = Some(regions::to_wire(&declared));
@@ -156,34 +167,18 @@ fn without_gone(plan: &Plan, declared: &Declaration, layout: &Layout) -> (Declar
     let (mut declared, mut remarks) = (declared.clone(), String::new());
     for entry in &plan.spec.regions {
         let (name, held) = (&entry.name, regions::named(layout, &entry.name));
-        let former = || layout.regions_gone.iter().filter(|gone| gone.name == *name);
+        let mut former = layout.regions_gone.iter().filter(|gone| gone.name == *name);
         let is_named = |region: &Region| entry.gone_id().is_some_and(|id| id == *region.cluster_id);
-        if former().chain(held).any(is_named) {
+        if former.clone().chain(held).any(is_named) {
             continue;
         }
         if let Some(id) = &entry.gone {
             remarks += &format!("warning: {name} has never had the cluster id {id}, so `gone` gives nothing up\n");
         }
-        let Some(last) = former().next_back() else { continue };
-        let consent = format!("add `gone: {}` to its entry", hex(&last.cluster_id));
-        match held {
-            Some(held) if held.address == entry.address && held.cluster_id.is_empty() => {
-                remarks += &format!("region {name} was given up, so only a new cluster can take its place\n");
-            }
-            Some(held) if held.address == entry.address => {}
-            Some(held) => {
-                declared.addresses.insert(name.clone(), held.address.clone());
-                remarks += &format!(
-                    "region {name} was given up, and its successor is called at {}. To change that, {consent}\n",
-                    held.address
-                );
-            }
-            None => {
-                declared.addresses.remove(name);
-                declared.buckets.values_mut().for_each(|regions| regions.retain(|region| region != name));
-                remarks +=
-                    &format!("region {name} was given up. To share with a new cluster of that name, {consent}\n");
-            }
+        if let Some(remark) = regions::ignore_outdated(&mut declared, layout, name, entry.gone_id()) {
+            remarks += &format!("region {remark}\n");
+        } else if former.next().is_some() && held.is_some_and(|held| held.cluster_id.is_empty()) {
+            remarks += &format!("region {name} was given up, so only a new cluster can take its place\n");
         }
     }
     (declared, remarks)

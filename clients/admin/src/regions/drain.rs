@@ -3,6 +3,8 @@
 //!
 //! A write that only a hint holds is not pending yet. It becomes pending, with a new age, when the hint is handed over.
 //! So the hints must be gone first, and only the ages that are seen afterwards prove anything.
+//!
+//! Invariant: a region is not taken for lost while it calls this one, nor soon after a sign of life during its drain.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,6 +14,9 @@ use driftkv_proto::v1::{Layout, RegionProgress, StatusReply};
 use super::summary::{FIRST_ANSWER_MS, State, reports, summary, view_of};
 use super::{buckets_with, named};
 
+/// For how long a region may be silent in the middle of its drain.
+const SILENCE_MAX: Duration = Duration::from_secs(600);
+
 /// Why it is too early. Nothing is wrong with the caller, which should look again later.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "each variant has its sentence")]
@@ -20,6 +25,8 @@ pub enum Obstacle {
     NothingShared,
     #[error("the bucket {bucket} is not linked with it yet")]
     NotLinked { bucket: String },
+    #[error("it has declared a bucket with this region that is not linked yet")]
+    Linking,
     #[error("the member {node} does not report its backlog")]
     MemberSilent { node: String },
     #[error("partitions are moving between the members")]
@@ -50,7 +57,7 @@ pub enum GiveUp {
 }
 
 /// Follows, over several looks, the writes that were acknowledged before the caller began to wait.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Arrival {
     region: String,
     layout_version: u64,
@@ -58,12 +65,21 @@ pub struct Arrival {
     without_hints: BTreeSet<u64>,
     /// When the last of them was.
     hints_gone_at: Option<Duration>,
+    /// When all nodes of the region were first known to have no hints and no backlog.
+    emptied_at: Option<Duration>,
+    /// When the region has last answered or called, if that was during the wait.
+    heard_at: Option<Duration>,
 }
 
 impl Arrival {
     /// Begins to wait for `region`.
     pub fn new(region: &str) -> Arrival {
-        Arrival { region: region.to_owned(), layout_version: 0, without_hints: BTreeSet::new(), hints_gone_at: None }
+        Arrival { region: region.to_owned(), ..Arrival::default() }
+    }
+
+    /// Counts the region as alive at this time, because its silence until then proves nothing.
+    pub fn presume_alive(&mut self, at: Duration) {
+        self.heard_at = self.heard_at.max(Some(at));
     }
 
     /// Takes one look at the `members`, which were asked at `asked_at` and had all answered at `answered_at`. It takes
@@ -84,30 +100,8 @@ impl Arrival {
         if buckets.is_empty() {
             return Err(Obstacle::NothingShared);
         }
-        self.look_at_linked(layout, members, asked_at, answered_at)
-    }
-
-    /// Does the same as [`Arrival::look`], and also looks at the backlog of the other region.
-    pub fn look_to_give_up(
-        &mut self,
-        layout: &Layout,
-        members: &[&StatusReply],
-        asked_at: Duration,
-        answered_at: Duration,
-    ) -> GiveUp {
-        let ours = self.look_at_linked(layout, members, asked_at, answered_at);
-        verdict(layout, members, &self.region, asked_at, ours)
-    }
-
-    fn look_at_linked(
-        &mut self,
-        layout: &Layout,
-        members: &[&StatusReply],
-        asked_at: Duration,
-        answered_at: Duration,
-    ) -> Result<(), Obstacle> {
         if layout.version != self.layout_version {
-            *self = Arrival { layout_version: layout.version, ..Arrival::new(&self.region) };
+            *self = Arrival { layout_version: layout.version, heard_at: self.heard_at, ..Arrival::new(&self.region) };
         }
         let backlogs = backlogs(layout, members, &self.region)?;
         if let Some(gone_at) = self.hints_gone_at {
@@ -118,27 +112,56 @@ impl Arrival {
         self.hints_gone_at = Some(answered_at);
         Err(Obstacle::Unconfirmed)
     }
-}
 
-fn verdict(
-    layout: &Layout,
-    members: &[&StatusReply],
-    region: &str,
-    waited: Duration,
-    ours: Result<(), Obstacle>,
-) -> GiveUp {
-    let is_linked = named(layout, region).is_some() && buckets_with(layout, region).iter().any(|(_, it)| *it);
-    let summary = summary(members, region, layout.replication_factor);
-    // Members that have just started have not had the time to reach it.
-    let is_cut_off = summary.as_ref().is_some_and(|it| {
-        it.state == State::Refused || (it.state == State::Unreachable && it.silent_ms >= FIRST_ANSWER_MS)
-    });
-    if !is_linked || is_cut_off {
-        return GiveUp::AtOnce;
+    /// Does the same as [`Arrival::look`], and also looks at the backlog of the other region.
+    pub fn look_to_give_up(
+        &mut self,
+        layout: &Layout,
+        members: &[&StatusReply],
+        asked_at: Duration,
+        answered_at: Duration,
+    ) -> GiveUp {
+        let ours = self.look(layout, members, asked_at, answered_at);
+        if named(layout, &self.region).is_none() || !buckets_with(layout, &self.region).iter().any(|(_, it)| *it) {
+            return GiveUp::AtOnce;
+        }
+        let Some(summary) = summary(members, &self.region, layout.replication_factor) else {
+            return GiveUp::Wait(ours.err().unwrap_or(Obstacle::Unreported { reported: 0 }));
+        };
+        self.note_signs_of_life(members, asked_at);
+        let round_trip = Duration::from_millis(summary.round_trip_ms.unwrap_or(0));
+        let theirs = self.look_at_theirs(members, asked_at.saturating_sub(round_trip), answered_at);
+        // Members that have just started have not had the time to reach it.
+        let is_silent = summary.state == State::Unreachable && summary.silent_ms >= FIRST_ANSWER_MS;
+        if !is_silent && summary.state != State::Refused {
+            return ours.and(theirs).map_or_else(GiveUp::Wait, |()| GiveUp::Drained);
+        }
+        // Our calls do not get through, but what can be lost depends on its calls.
+        if summary.receiving.is_some() {
+            return theirs.map_or_else(GiveUp::Wait, |()| GiveUp::AtOnce);
+        }
+        let is_recent = self.heard_at.is_some_and(|at| asked_at < at + SILENCE_MAX);
+        if is_silent && is_recent { GiveUp::Wait(Obstacle::Interrupted) } else { GiveUp::AtOnce }
     }
-    let round_trip = Duration::from_millis(summary.and_then(|it| it.round_trip_ms).unwrap_or(0));
-    let both = ours.and_then(|()| theirs_empty(members, region, waited.saturating_sub(round_trip)));
-    both.map_or_else(GiveUp::Wait, |()| GiveUp::Drained)
+
+    fn note_signs_of_life(&mut self, members: &[&StatusReply], asked_at: Duration) {
+        let views = members.iter().filter_map(|member| view_of(member, &self.region));
+        let answers = views.filter(|view| view.is_reachable).map(|view| view.silent_ms);
+        let age_ms = answers.chain(reports(members, &self.region).into_iter().map(|(_, age_ms)| age_ms)).min();
+        let heard_at = age_ms.and_then(|age_ms| asked_at.checked_sub(Duration::from_millis(age_ms)));
+        self.heard_at = self.heard_at.max(heard_at.filter(|at| !at.is_zero()));
+    }
+
+    /// All its nodes must report an empty backlog twice, because one may hand a hint to another between their reports.
+    /// `made_at` is the earliest time at which the freshest possible report was made.
+    fn look_at_theirs(&mut self, members: &[&StatusReply], made_at: Duration, now: Duration) -> Result<(), Obstacle> {
+        let outcome = theirs_empty(members, &self.region, made_at.saturating_sub(self.emptied_at.unwrap_or_default()));
+        if outcome.is_ok() && self.emptied_at.is_none() {
+            self.emptied_at = Some(now);
+            return Err(Obstacle::Unconfirmed);
+        }
+        outcome
+    }
 }
 
 type MemberBacklog<'a> = (&'a StatusReply, &'a RegionProgress);
@@ -175,6 +198,9 @@ fn theirs_empty(members: &[&StatusReply], region: &str, age: Duration) -> Result
     if let Some(busy) = fresh.iter().find(|progress| !is_empty(progress) || progress.hints > 0) {
         let (keys, partitions, hints) = (busy.keys_pending, busy.partitions_syncing, busy.hints);
         return Err(Obstacle::Receiving { node: busy.node.clone(), keys, partitions, hints });
+    }
+    if fresh.iter().any(|progress| progress.is_linking) {
+        return Err(Obstacle::Linking);
     }
     let is_complete = !fresh.is_empty() && fresh.iter().all(|progress| progress.members as usize <= fresh.len());
     if is_complete { Ok(()) } else { Err(Obstacle::Unreported { reported: fresh.len() }) }

@@ -22,6 +22,7 @@ fn linked() -> Layout {
     let mut wire = to_wire(&declared());
     wire.regions[0].cluster_id = Bytes::from_static(US);
     wire.buckets[0].linked = vec!["us".to_owned()];
+    wire.buckets[0].committed = vec!["us".to_owned()];
     let members = (0..3).map(|at| Member { incarnation: at, name: format!("n{at}"), ..Member::default() }).collect();
     Layout { version: 4, replication_factor: 3, members, regions: Some(wire), ..Layout::default() }
 }
@@ -57,11 +58,22 @@ fn look(arrival: &mut Arrival, layout: &Layout, members: &[StatusReply], second:
     arrival.look(layout, &members.iter().collect::<Vec<_>>(), at, at)
 }
 
+fn look_to_give_up(arrival: &mut Arrival, members: &[StatusReply], ms: u64) -> GiveUp {
+    let at = Duration::from_millis(ms);
+    arrival.look_to_give_up(&linked(), &members.iter().collect::<Vec<_>>(), at, at)
+}
+
+/// The verdict after three looks.
 fn give_up(members: &[StatusReply], waited_ms: u64) -> GiveUp {
-    let (mut arrival, members) = (Arrival::new("us"), members.iter().collect::<Vec<_>>());
-    let mut look = |at| arrival.look_to_give_up(&linked(), &members, at, at);
-    look(Duration::ZERO);
-    look(Duration::from_millis(waited_ms))
+    let mut arrival = Arrival::new("us");
+    look_to_give_up(&mut arrival, members, 0);
+    look_to_give_up(&mut arrival, members, waited_ms / 2);
+    look_to_give_up(&mut arrival, members, waited_ms)
+}
+
+/// The members when neither region has reached the other for so long.
+fn apart(silent_ms: u64) -> Vec<StatusReply> {
+    members(|_, us| (us.is_reachable, us.silent_ms, us.receiving) = (false, silent_ms, Vec::new()))
 }
 
 #[test]
@@ -80,6 +92,18 @@ fn a_missing_entry_is_ordered_only_if_no_cluster_was_accepted_for_it() {
     let alone = Declaration { name: "eu".to_owned(), ..Declaration::default() };
     assert!(!needs_order(&alone, &linked()));
     assert!(needs_order(&alone, &Layout { regions: Some(to_wire(&declared())), ..linked() }));
+}
+
+#[test]
+fn an_offer_is_withdrawn_although_the_bucket_is_linked_with_another_region() {
+    let (mut declared, mut layout) = (declared(), linked());
+    declared.addresses.insert("asia".to_owned(), "asia:7400".to_owned());
+    let wire = layout.regions.as_mut().unwrap();
+    wire.regions.push(Region { name: "asia".to_owned(), address: "asia:7400".to_owned(), ..Region::default() });
+    wire.buckets[0].regions.push("asia".to_owned());
+    assert!(needs_order(&declared, &layout));
+    layout.regions.as_mut().unwrap().buckets[0].committed.push("asia".to_owned());
+    assert!(!needs_order(&declared, &layout));
 }
 
 #[test]
@@ -149,8 +173,53 @@ fn a_region_that_answers_is_given_up_only_when_both_backlogs_have_drained() {
 
 #[test]
 fn a_silent_or_refused_region_is_given_up_at_once_but_not_by_members_that_have_just_started() {
-    assert_eq!(give_up(&members(|_, us| us.is_refused = true), 0), GiveUp::AtOnce);
-    assert_eq!(give_up(&members(|_, us| (us.is_reachable, us.silent_ms) = (false, 9_000))[..2], 0), GiveUp::AtOnce);
-    assert!(matches!(give_up(&members(|_, us| us.is_reachable = false), 0), GiveUp::Wait(_)));
+    assert_eq!(give_up(&members(|_, us| (us.is_refused, us.receiving) = (true, Vec::new())), 0), GiveUp::AtOnce);
+    assert_eq!(give_up(&apart(9_000)[..2], 0), GiveUp::AtOnce);
+    assert!(matches!(give_up(&apart(0), 0), GiveUp::Wait(_)));
     assert!(matches!(give_up(&[], 9_000), GiveUp::Wait(_)));
+}
+
+#[test]
+fn a_region_that_cannot_be_called_but_still_calls_sends_its_backlog_first() {
+    for is_refused in [false, true] {
+        let calling = |keys| {
+            members(|_, us| {
+                (us.is_reachable, us.is_refused, us.silent_ms) = (false, is_refused, 9_000);
+                theirs(us).keys_pending = keys;
+            })
+        };
+        assert!(matches!(give_up(&calling(1), 2_000), GiveUp::Wait(Obstacle::Receiving { .. })));
+        assert_eq!(give_up(&calling(0), 2_000), GiveUp::AtOnce);
+    }
+}
+
+#[test]
+fn a_bucket_that_either_side_has_declared_is_linked_before_the_region_goes() {
+    assert_eq!(give_up(&members(|at, us| theirs(us).is_linking = at == 1), 2_000), GiveUp::Wait(Obstacle::Linking));
+    let (mut layout, idle, at) = (linked(), members(|_, _| {}), Duration::from_secs(2));
+    let late = SharedBucket { name: "late".to_owned(), regions: vec!["us".to_owned()], ..SharedBucket::default() };
+    layout.regions.as_mut().unwrap().buckets.push(late);
+    let verdict = Arrival::new("us").look_to_give_up(&layout, &idle.iter().collect::<Vec<_>>(), at, at);
+    assert_eq!(verdict, GiveUp::Wait(Obstacle::NotLinked { bucket: "late".to_owned() }));
+}
+
+#[test]
+fn a_hint_that_is_handed_over_between_two_reports_is_waited_for() {
+    let (mut arrival, idle) = (Arrival::new("us"), members(|_, _| {}));
+    look_to_give_up(&mut arrival, &idle, 0);
+    assert_eq!(look_to_give_up(&mut arrival, &idle, 1_000), GiveUp::Wait(Obstacle::Unconfirmed));
+    assert!(matches!(look_to_give_up(&mut arrival, &idle, 1_100), GiveUp::Wait(Obstacle::Unreported { .. })));
+    let pending = members(|at, us| theirs(us).keys_pending = u64::from(at == 1));
+    assert!(matches!(look_to_give_up(&mut arrival, &pending, 2_000), GiveUp::Wait(Obstacle::Receiving { .. })));
+}
+
+#[test]
+fn a_region_that_has_answered_during_its_drain_is_lost_only_after_a_long_silence() {
+    let mut arrival = Arrival::new("us");
+    let last_heard = |age_ms| members(|_, us| (us.silent_ms, us.receiving[0].age_ms) = (age_ms, age_ms));
+    look_to_give_up(&mut arrival, &last_heard(3_000), 2_000);
+    assert_eq!(look_to_give_up(&mut arrival, &apart(6_000), 5_000), GiveUp::AtOnce, "it answered before the drain");
+    look_to_give_up(&mut arrival, &last_heard(500), 10_000);
+    assert_eq!(look_to_give_up(&mut arrival, &apart(6_500), 16_000), GiveUp::Wait(Obstacle::Interrupted));
+    assert_eq!(look_to_give_up(&mut arrival, &apart(601_000), 610_500), GiveUp::AtOnce);
 }

@@ -95,6 +95,11 @@ impl Regions {
         linked.map(|(bucket, _)| bucket)
     }
 
+    /// Whether a bucket is declared with the region `name`, and not exchanged yet.
+    pub(crate) fn is_linking(&self, name: &str) -> bool {
+        self.buckets.values().filter_map(|sharing| sharing.stages.get(name)).any(|stage| *stage < Stage::Linked)
+    }
+
     /// The regions with which any bucket is exchanged.
     pub fn partners(&self) -> impl Iterator<Item = (&String, RegionId)> {
         let linked = self.others.iter().filter(|(name, _)| self.buckets_of(name).next().is_some());
@@ -130,6 +135,12 @@ impl Regions {
         !(sharing.has_begun || self.is_restored) || planted(Bug::OldRegionJoins)
     }
 
+    /// From this stage on, a region stays with the bucket until it is given up. Only a newcomer knows that a region
+    /// which it has accepted cannot have begun to rely on it.
+    pub fn committed_from(&self, sharing: &Sharing) -> Stage {
+        if self.is_newcomer(sharing) { Stage::Linked } else { Stage::Accepted }
+    }
+
     /// Replaces the declaration. `id` becomes that of this region if it has none yet.
     /// Errors: a sentence for the operator.
     pub(super) fn declare(&mut self, declared: &Declaration, id: RegionId) -> Result<(), String> {
@@ -141,8 +152,7 @@ impl Regions {
         }
         self.name.clone_from(&declared.name);
         for (bucket, mut sharing) in std::mem::take(&mut self.buckets) {
-            // Only a newcomer knows that a region which it has accepted cannot have begun to rely on it.
-            let least_kept = if self.is_newcomer(&sharing) { Stage::Linked } else { Stage::Accepted };
+            let least_kept = self.committed_from(&sharing);
             let is_declared = |name: &String| declared.buckets.get(&bucket).is_some_and(|names| names.contains(name));
             sharing.stages.retain(|name, stage| *stage >= least_kept || is_declared(name));
             self.buckets.extend((sharing != Sharing::default()).then_some((bucket, sharing)));

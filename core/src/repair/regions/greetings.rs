@@ -10,7 +10,7 @@ use super::partner::Partner;
 use crate::base::config::REPLICAS_MAX;
 use crate::base::id::RegionId;
 use crate::base::time::Time;
-use crate::placement::layout::{Greeting, Identity, Layout, MEMBER_TEXT_BYTES_MAX, Region, Regions, Stage};
+use crate::placement::layout::{Greeting, Identity, Layout, MEMBER_TEXT_BYTES_MAX, Region, Regions};
 use crate::repair::hints::Hints;
 use crate::repair::reap::Reaping;
 use crate::shared::Shared;
@@ -228,10 +228,8 @@ fn objection(shared: &Shared, name: &str, greeting: &Greeting) -> Option<String>
 }
 
 fn is_joining(shared: &Shared, name: &str) -> bool {
-    let stages =
-        shared.regions().into_iter().flat_map(|regions| regions.buckets.values()).filter_map(|it| it.stages.get(name));
     let is_live = shared.links.of.get(name).is_some_and(|link| shared.is_live(link));
-    is_live && stages.min().is_some_and(|stage| *stage < Stage::Linked)
+    is_live && shared.regions().is_some_and(|regions| regions.is_linking(name))
 }
 
 fn progress(shared: &Shared, partner: Option<&Partner>, hints: &Hints) -> Progress {

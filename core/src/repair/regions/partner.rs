@@ -167,6 +167,7 @@ impl Partner {
             keys_pending: self.backlog.len() as u64,
             partitions_syncing: syncing as u32,
             is_filling: self.is_filling(),
+            is_linking: shared.regions().is_some_and(|regions| regions.is_linking(&self.name)),
             lag_ms,
             oldest_ms: lag_ms.max(age_ms(self.backlog.oldest(false))).max(age_ms(synced_since)),
             ..Progress::default()

@@ -127,6 +127,8 @@ pub struct Progress {
     pub oldest_ms: u64,
     /// The hints that it holds. Their writes are not pending yet.
     pub hints: u64,
+    /// Whether it exchanges some buckets with that region, and has declared another that is not linked yet.
+    pub is_linking: bool,
 }
 
 /// All members of a region hold no older state of a key than this one, and have ended their per-actor counts in it.

@@ -3,17 +3,16 @@
 //! - A region that still answers is given up only when both backlogs have drained. Until then it keeps its address,
 //!   because a new one would make it seem lost.
 //! - No region is given up during an experiment, whose cut would make it seem lost too.
-//! - A declaration waits for the rollout, which may bring the release or the allowances that it needs. Giving up does not.
+//! - A declaration waits for the rollout, which may bring the release or the allowances that it needs. Giving a lost region up does not.
 //!
 //! Not here: greeting and linking, which the nodes do by themselves, and what the status says (`report`).
 
 mod report;
 
-use std::collections::BTreeSet;
-
-use driftkv_admin::regions::{Declaration, GiveUp, Obstacle, needs_order, to_wire, with_id};
-use driftkv_config::redis::Databases;
-use driftkv_proto::v1::{EditLayoutRequest, Layout, Region, SharedBucket};
+use driftkv_admin::regions::{
+    Declaration, GiveUp, Obstacle, ignore_outdated, linked_buckets, needs_order, to_wire, with_id,
+};
+use driftkv_proto::v1::{EditLayoutRequest, Layout, Region};
 
 use super::members::{edit, hindrance};
 use super::{Formation, Inputs, Rollout, Step};
@@ -21,7 +20,6 @@ use crate::controller::names::hex;
 use crate::controller::observe::Observed;
 use crate::controller::reason::Reason;
 use crate::crd::KVCluster;
-use crate::spec::DatabaseSpec;
 
 pub use report::SHARED;
 pub(super) use report::{condition, requeue, statuses};
@@ -31,12 +29,15 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation, rollout: &Rollout
     let layout = inputs.observed.layout.as_ref().filter(|_| *formation == Formation::Formed)?;
     let leaving = inputs.observed.give_ups.iter().filter_map(|(id, verdict)| Some((with_id(layout, id)?, verdict)));
     let leaving: Vec<(&Region, &GiveUp)> = leaving.collect();
-    let (may_go, draining): (Vec<_>, Vec<_>) =
-        leaving.iter().partition(|(_, verdict)| !matches!(verdict, GiveUp::Wait(_)));
+    let declared = to_declare(inputs.cluster, layout, leaving.iter().map(|(region, _)| *region));
+    // The declaration may add a bucket that must still come from the region.
+    let (may_go, draining): (Vec<_>, Vec<_>) = leaving
+        .iter()
+        .partition(|(_, verdict)| **verdict == GiveUp::AtOnce || (**verdict == GiveUp::Drained && declared.is_none()));
     let (step, request) = if let Some((region, verdict)) = may_go.first() {
         let request = EditLayoutRequest { regions_gone: vec![region.cluster_id.clone()], ..Default::default() };
         (Step::wait(Reason::RegionGivenUp, giving_up(region, verdict)), request)
-    } else if let Some(declared) = to_declare(inputs.cluster, layout, leaving.iter().map(|(region, _)| *region)) {
+    } else if let Some(declared) = declared {
         let message = "The nodes are told the regions of the spec.";
         if *rollout != Rollout::Done {
             return Some(Step::wait(Reason::ChangingRegions, format!("{message} This waits for the rollout.")));
@@ -63,19 +64,17 @@ fn to_declare<'a>(
     // A spec without `region` declares no other one. That withdraws those which were never accepted.
     let alone = || Some(Declaration { name: held?.name.clone(), ..Declaration::default() });
     let mut declared = cluster.spec.declaration().or_else(alone)?;
+    ignore_outdated_entries(cluster, layout, &mut declared);
     for region in leaving {
         declared.addresses.entry(region.name.clone()).and_modify(|address| address.clone_from(&region.address));
     }
     let is_needed = held.is_some() || !declared.addresses.is_empty();
-    (is_needed && (needs_order(&declared, layout) || withdraws_bucket(&declared, layout))).then_some(declared)
+    (is_needed && needs_order(&declared, layout)).then_some(declared)
 }
 
-/// Whether the layout still offers a bucket to a region, and `declared` takes that back before they are linked.
-fn withdraws_bucket(declared: &Declaration, layout: &Layout) -> bool {
-    layout.regions.iter().flat_map(|held| &held.buckets).any(|SharedBucket { name, regions, linked }| {
-        let is_declared = |region| declared.buckets.get(name).is_some_and(|regions| regions.contains(region));
-        linked.is_empty() && !regions.iter().all(is_declared)
-    })
+/// Takes out of `declared` what old entries say about regions that were given up. Returns a sentence for each.
+fn ignore_outdated_entries(cluster: &KVCluster, layout: &Layout, declared: &mut Declaration) -> Vec<String> {
+    cluster.spec.regions.iter().filter_map(|it| ignore_outdated(declared, layout, &it.name, it.gone_id())).collect()
 }
 
 /// The words have no figures, because each change of them writes the status.
@@ -86,7 +85,17 @@ fn giving_up(region: &Region, verdict: &GiveUp) -> String {
         GiveUp::Drained => return format!("{start}. Both backlogs have drained."),
         GiveUp::Wait(Obstacle::MemberSilent { node }) => format!("{node} does not report its backlog."),
         GiveUp::Wait(Obstacle::Moving) => "Partitions are moving.".to_owned(),
-        GiveUp::Wait(_) => "All its nodes must report an empty backlog, so its clients must have left.".to_owned(),
+        GiveUp::Wait(Obstacle::Hints { node, .. }) => format!("{node} holds hints, so all members here must run."),
+        GiveUp::Wait(obstacle @ (Obstacle::NotLinked { .. } | Obstacle::Linking)) => {
+            format!("It waits, because {obstacle}. Declare the bucket in both regions, or in neither.")
+        }
+        GiveUp::Wait(Obstacle::Interrupted) => {
+            "It has stopped answering, and counts as lost after ten minutes of silence. Remove gone to stop that."
+                .to_owned()
+        }
+        GiveUp::Wait(_) => "Its clients must have left, and all its nodes must run and reach this region. \
+            To go on without what it has not sent, switch it off."
+            .to_owned(),
     };
     format!("{start} when both backlogs have drained. {why}")
 }
@@ -95,19 +104,13 @@ fn giving_up(region: &Region, verdict: &GiveUp) -> String {
 ///
 /// The CRD cannot know this, because sharing goes on when the spec no longer names it.
 pub fn lacks_per_region(cluster: &KVCluster, observed: &Observed) -> Option<String> {
-    let spec = &cluster.spec;
-    let mut shared = Declaration::default();
-    let mut share = |bucket: &String, regions: BTreeSet<String>| shared.buckets.insert(bucket.clone(), regions);
-    if let Some(layout) = &observed.layout {
-        for SharedBucket { name, linked, .. } in layout.regions.iter().flat_map(|held| &held.buckets) {
-            share(name, linked.iter().cloned().collect());
-        }
-    } else {
+    let reported = || {
+        let mut shared = Declaration::default();
         for region in cluster.status.iter().flat_map(|status| &status.regions) {
-            region.buckets.iter().for_each(|bucket| drop(share(bucket, [region.name.clone()].into())));
+            shared.buckets.extend(region.buckets.iter().map(|bucket| (bucket.clone(), [region.name.clone()].into())));
         }
-    }
-    let databases = Databases::new(spec.databases().iter().map(DatabaseSpec::for_rules).collect(), &spec.into());
-    let error = shared.check_databases(&databases.ok()?).err()?;
-    Some(format!("spec.redis is not applied: {error}. A bucket stays shared until its regions are given up."))
+        shared
+    };
+    let error = cluster.spec.lacks_per_region(&observed.layout.as_ref().map_or_else(reported, linked_buckets))?;
+    Some(format!("The pods are not changed: {error}. A bucket stays shared until its regions are given up."))
 }

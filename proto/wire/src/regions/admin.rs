@@ -25,10 +25,14 @@ pub fn declaration(m: v1::RegionDeclaration) -> Result<Declaration, String> {
 
 /// What a layout says about the regions that are not given up.
 pub(crate) fn declared(regions: &Regions) -> Option<v1::RegionDeclaration> {
-    let bucket = |(name, Sharing { stages, .. }): (&String, &Sharing)| v1::SharedBucket {
-        name: name.clone(),
-        regions: stages.keys().cloned().collect(),
-        linked: stages.iter().filter(|(_, stage)| **stage == Stage::Linked).map(|(name, _)| name.clone()).collect(),
+    let bucket = |(name, sharing): (&String, &Sharing)| {
+        let from = |least| sharing.stages.iter().filter(|(_, it)| **it >= least).map(|(it, _)| it.clone()).collect();
+        v1::SharedBucket {
+            name: name.clone(),
+            regions: from(Stage::Declared),
+            linked: from(Stage::Linked),
+            committed: from(regions.committed_from(sharing)),
+        }
     };
     (!regions.is_empty()).then(|| v1::RegionDeclaration {
         name: regions.name.clone(),

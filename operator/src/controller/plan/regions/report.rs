@@ -106,7 +106,12 @@ pub(in crate::controller::plan) fn condition(inputs: &Inputs<'_>, step: Option<&
     });
     let mut standing: Vec<(Reason, String)> = regions.iter().map(|region| standing(inputs, region)).collect();
     standing.sort_by_key(|(reason, _)| *reason);
-    let all = changing.into_iter().chain(unusable_secrets(inputs, &regions)).chain(unknown_ids(inputs)).chain(standing);
+    let all = changing
+        .into_iter()
+        .chain(unusable_secrets(inputs, &regions))
+        .chain(unknown_ids(inputs))
+        .chain(outdated_entries(inputs))
+        .chain(standing);
     let (reasons, sentences): (Vec<Reason>, Vec<String>) = all.unzip();
     Some(match reasons.first() {
         None => draft(SHARED, None, Reason::RegionUnknown, "The nodes have not been told of other regions yet."),
@@ -177,6 +182,15 @@ fn unknown_ids(inputs: &Inputs<'_>) -> Vec<(Reason, String)> {
     };
     let unknown = inputs.cluster.spec.regions_gone().into_iter().filter(is_unknown);
     unknown.map(|id| (Reason::InvalidSpec, message(id))).collect()
+}
+
+/// The entries that are not followed, because they are from before their region was given up.
+fn outdated_entries(inputs: &Inputs<'_>) -> Vec<(Reason, String)> {
+    let Some((layout, mut declared)) = inputs.observed.layout.as_ref().zip(inputs.cluster.spec.declaration()) else {
+        return Vec::new();
+    };
+    let sentences = super::ignore_outdated_entries(inputs.cluster, layout, &mut declared);
+    sentences.into_iter().map(|sentence| (Reason::InvalidSpec, format!("{sentence}."))).collect()
 }
 
 /// When the condition in `status` needs the next look. `None`: it needs none of its own.

@@ -26,8 +26,8 @@ fn linked() -> World {
     declare(&mut world, json!({}));
     let (name, address, cluster_id) = ("us".to_owned(), "kv.us:7400".to_owned(), ID.to_vec().into());
     let us = Region { name, address, cluster_id };
-    let carts =
-        SharedBucket { name: "carts".to_owned(), regions: vec![us.name.clone()], linked: vec![us.name.clone()] };
+    let names = || vec![us.name.clone()];
+    let carts = SharedBucket { name: "carts".to_owned(), regions: names(), linked: names(), committed: names() };
     for (ordinal, node) in &mut world.observed.nodes {
         let empty = |node: String| Some(RegionProgress { node, members: 3, ..RegionProgress::default() });
         node.regions = vec![RegionStatus {
@@ -126,7 +126,7 @@ fn an_old_manifest_ends_nothing_but_withdraws_a_region_that_never_answered() {
 #[test]
 fn a_bucket_that_is_not_linked_yet_is_reported_and_can_be_withdrawn() {
     let mut world = linked();
-    let wages = SharedBucket { name: "wages".to_owned(), regions: vec!["us".to_owned()], linked: Vec::new() };
+    let wages = SharedBucket { name: "wages".to_owned(), regions: vec!["us".to_owned()], ..SharedBucket::default() };
     layout(&mut world).regions.as_mut().unwrap().buckets.push(wages);
     assert_eq!(ordered(&world.plan()).unwrap().regions.as_ref().unwrap().buckets.len(), 1);
     world.cluster.spec.buckets.push(serde_json::from_value(json!({"name": "wages", "regions": ["us"]})).unwrap());
@@ -167,7 +167,8 @@ fn a_region_that_answers_keeps_its_address_and_goes_when_both_backlogs_have_drai
     assert!(ordered(&pass(&mut world, &drains, 20)).is_none());
     world.node(1).regions[0].receiving[0].progress.as_mut().unwrap().keys_pending = 0;
     assert!(ordered(&pass(&mut world, &Drains::default(), 30)).is_none(), "a new operator begins again");
-    let plan = pass(&mut world, &drains, 30);
+    assert!(ordered(&pass(&mut world, &drains, 30)).is_none(), "its nodes must report twice");
+    let plan = pass(&mut world, &drains, 40);
     let request = ordered(&plan).unwrap();
     assert_eq!((&*request.regions_gone[0], &request.regions), (&ID[..], &None));
 }
@@ -183,7 +184,39 @@ fn a_lost_region_goes_at_once_even_in_a_rollout_but_not_in_an_experiment() {
     assert_eq!(ordered(&pass(&mut world, &drains, 0)).unwrap().regions_gone.len(), 1);
     world.experiment(ChaosPhase::Active, ChaosState::Injected);
     let plan = pass(&mut world, &drains, 1);
-    assert!(ordered(&plan).is_none() && message(&plan, SHARED).contains("experiment slow"));
+    assert!(ordered(&plan).is_none() && message(&plan, SHARED).contains("ten minutes"));
+    world.cluster.status = None;
+    assert!(ordered(&pass(&mut world, &drains, 2)).is_none(), "the link needs a moment after the experiment");
+    assert!(ordered(&pass(&mut world, &drains, 601)).is_some());
+}
+
+#[test]
+fn a_drain_outlasts_a_break_a_pass_without_a_layout_and_a_new_operator() {
+    let (mut world, drains) = (linked(), Drains::default());
+    declare(&mut world, json!({"gone": ID_TEXT}));
+    backlog(&mut world, 5, 60_000);
+    [0, 10].into_iter().for_each(|second| drop(pass(&mut world, &drains, second)));
+    cut(&mut world, 6_000);
+    let layout = world.observed.layout.take();
+    pass(&mut world, &drains, 15);
+    world.observed.layout = layout;
+    assert!(ordered(&pass(&mut world, &drains, 16)).is_none());
+    world.remember();
+    let successor = Drains::default();
+    assert!(ordered(&pass(&mut world, &successor, 20)).is_none());
+    assert!(ordered(&pass(&mut world, &successor, 620)).is_some());
+}
+
+#[test]
+fn an_old_manifest_does_not_turn_the_nodes_away_from_a_successor() {
+    let mut world = linked();
+    let predecessor = Region { name: "us".to_owned(), cluster_id: vec![1; 16].into(), ..Region::default() };
+    layout(&mut world).regions_gone.push(predecessor);
+    declare(&mut world, json!({"address": "old:7400"}));
+    let plan = world.plan();
+    assert!(plan.regions.is_none() && message(&plan, SHARED).contains(&format!("add `gone: {}`", "01".repeat(16))));
+    declare(&mut world, json!({"address": "moved:7400", "gone": "01".repeat(16)}));
+    assert_eq!(ordered(&world.plan()).unwrap().regions.as_ref().unwrap().regions[0].address, "moved:7400");
 }
 
 #[test]

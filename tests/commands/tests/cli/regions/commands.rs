@@ -52,7 +52,7 @@ fn two_regions_are_linked_shown_and_waited_for() {
 
     cut(&eu, "us");
     let late = say(&eu, "put -b carts bob milk --wait-for us --timeout 3s");
-    late.ended(4).reports(&["--request-id", "still reaches us later"]);
+    late.ended(4).reports(&["--request-id", "reaches us when the link works"]);
     say(&eu, "counter add -b carts hits --wait-for us --timeout 1s").ended(4);
     say(&eu, "delete -b carts eve --wait-for us --timeout 1s").ended(4);
     wait_for_region(&eu, "a backlog", |us| us["sending"]["keysPending"].as_u64() >= Some(1));
@@ -71,6 +71,28 @@ fn a_bucket_is_taken_back_only_before_its_sharing_has_begun() {
     say(&eu, "region remove us -b crats").ended(0);
     say(&eu, "region remove us -b carts").ended(5).reports(&["has begun"]);
     say(&eu, "region wait us").ended(0);
+}
+
+#[test]
+fn a_bucket_that_is_shared_at_the_last_moment_arrives_before_its_region_is_given_up() {
+    let (eu, us) = linked(1);
+    let remove = format!("region remove us --cluster-id {}", cluster_id(&us));
+    say(&us, "put -b late ada tea").ended(0);
+    say(&us, &format!("region add eu {} -b late", address(&eu))).ended(0);
+    say(&eu, &format!("{remove} --timeout 4s")).ended(4).reports(&["Nothing was changed"]);
+    say(&eu, &format!("region add us {} -b late", address(&us))).ended(0);
+    say(&eu, &remove).ended(0).shows(&["both backlogs had drained"]);
+    assert_eq!(say(&eu, "get -b late ada").ended(0).text(), "tea");
+}
+
+#[test]
+fn many_keys_are_deleted_without_waiting_and_then_waited_for() {
+    let (eu, us) = linked(1);
+    put(&eu, "ada", "tea", Some("us"));
+    say(&eu, "delete -b carts --prefix a --yes --wait-for us").ended(2).reports(&["region wait us"]);
+    say(&eu, "delete -b carts --prefix a --yes").ended(0).shows(&["deleted 1 key"]);
+    say(&eu, "region wait us").ended(0);
+    assert_eq!(get(&us, "ada"), None);
 }
 
 #[test]

@@ -75,7 +75,7 @@ fn a_manifest_gives_a_region_up_and_last_months_manifest_does_not_undo_that() {
     assert_eq!(get(&new, "ada").as_deref(), Some("tea"));
 
     let eu = restart_with(eu, &last_month);
-    eu.wait_for_line("its successor is called at");
+    eu.wait_for_line("so its address stays");
     assert_eq!(wait_until(&eu, "current")["clusterId"], cluster_id(&new));
     put(&eu, "bob", "milk", Some("us"));
     assert_eq!([get(&new, "bob"), get(&us, "bob")], [Some("milk".to_owned()), None]);

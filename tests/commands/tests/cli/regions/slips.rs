@@ -60,6 +60,18 @@ fn a_manifest_that_lacks_a_region_or_renames_its_own_or_has_a_wrong_id_ends_noth
 }
 
 #[test]
+fn a_manifest_takes_back_an_offer_and_is_warned_of_locks_in_a_bucket_that_is_still_shared() {
+    let (eu, us) = linked(1);
+    say(&eu, &format!("region add us {} -b private", address(&us))).ended(0);
+    let eu = restart_with(eu, &sharing("eu", "us", &at(&us)));
+    say(&eu, "region wait us").ended(0);
+    assert!(!say(&eu, "region status").ended(0).text().contains("private"));
+
+    let locks = "  redis: {databases: [{number: 0, bucket: carts, allow: [Conditions]}]}\n";
+    restart_with(eu, &manifest(1, &format!("  region: eu\n{locks}"))).wait_for_line("stays shared until");
+}
+
+#[test]
 fn a_restored_copy_beside_production_exchanges_nothing_and_is_refused() {
     let (eu, us) = linked(1);
     put(&eu, "deleted", "later", Some("us"));
