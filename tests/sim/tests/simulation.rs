@@ -162,6 +162,16 @@ fn the_writers_of_a_reaped_key_do_not_go_round_three_regions() {
 }
 
 #[test]
+fn a_region_does_not_defeat_its_own_rounds_by_asking_for_what_the_others_have_thinned() {
+    assert_eq!(check(4605, Mode::Regions).err(), None);
+}
+
+#[test]
+fn a_region_that_was_given_up_may_keep_what_the_other_reaps_afterwards() {
+    assert_eq!(check(1987, Mode::Regions).err(), None);
+}
+
+#[test]
 fn a_node_that_has_lost_a_pending_key_ends_no_wait_for_it() {
     assert_eq!(check(1447, Mode::Regions).err(), None);
 }

@@ -13,12 +13,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::Reaping;
 use crate::base::id::{Key, Mark, RegionId};
 use crate::base::planted::{Bug, planted};
+use crate::base::time::Time;
 use crate::shared::Shared;
 use crate::shared::message::{Candidate, Grant, RegionRequest};
 use crate::shared::outbox::Release;
 
 /// For how many states the grants are kept.
 const STATES_MAX: usize = 1 << 17;
+/// The wait before a key is asked for again doubles so often.
+const DOUBLINGS_MAX: u32 = 6;
 
 /// The position of a key and the hash of a state.
 type StateName = (u128, u64);
@@ -41,6 +44,9 @@ struct Agreement {
     dropped: Option<u64>,
     /// The regions that have asked for the grant of this one since its last round.
     waiting: Vec<RegionId>,
+    /// How often this region has asked for the key, and when it may do so again.
+    wants: u32,
+    want_at: Time,
 }
 
 /// What a round knew of a shared key when it began.
@@ -133,12 +139,18 @@ impl Agreements {
         drops
     }
 
-    /// Asks for the keys for whose grants other regions wait in vain. It asks only once for each of their grants, because
-    /// a state that crosses defeats further rounds.
+    /// Asks for the keys for whose grants other regions wait in vain. It asks less and less often, because a state
+    /// that crosses defeats rounds. This region may only have to drop what the others have dropped already.
     fn ask_for_keys(&mut self, shared: &mut Shared, failed: BTreeMap<Key, Plan>) {
         let mut wanted: BTreeMap<RegionId, BTreeSet<u64>> = BTreeMap::new();
         for Plan { candidate, sharers_hash, .. } in failed.into_values().filter(|_| !planted(Bug::StuckKeyNotFetched)) {
-            for region in self.entry(&candidate, sharers_hash).waiting.drain(..) {
+            let agreement = self.entry(&candidate, sharers_hash);
+            if agreement.waiting.is_empty() || shared.now() < agreement.want_at {
+                continue;
+            }
+            agreement.want_at = shared.now().plus(shared.region_timeout_ms() << agreement.wants);
+            agreement.wants = DOUBLINGS_MAX.min(agreement.wants + 1);
+            for region in agreement.waiting.drain(..) {
                 wanted.entry(region).or_default().insert((candidate.key.position() >> 64) as u64);
             }
         }

@@ -397,7 +397,11 @@ impl World {
         self.oracle.synced(cluster, durable);
         for layout in durable.iter().filter_map(layout_in) {
             if layout.version > self.clusters[cluster].layout.version {
-                self.oracle.linked(cluster, &self.partners(&layout));
+                // A region that has given this one up reaps alone, and this one never hears of it.
+                let mut partners = self.partners(&layout);
+                let gone = |partner: &usize| &self.clusters[*partner].layout.regions.gone;
+                partners.retain(|partner| gone(partner).iter().all(|(_, it)| it.id != layout.regions.id));
+                self.oracle.linked(cluster, &partners);
                 self.note(|| format!("cluster {cluster} has {}, {:?}", trace::layout(&layout), layout.regions));
                 self.clusters[cluster].layout = layout;
             }
