@@ -57,6 +57,8 @@ pub(super) struct Pending {
     pub(super) is_taken_over: bool,
     /// Whether it had changed again when it was last confirmed.
     pub(super) is_busy: bool,
+    /// Whether its record may have changed since it was taken. If not, a confirmation needs no look at the index.
+    pub(super) may_differ: bool,
     /// How often the region has refused it in a row, and how many more intervals it waits for that.
     pub(super) refusals: u8,
     pub(super) rests: u8,
@@ -97,7 +99,7 @@ impl Class {
 
 impl Pending {
     pub(super) fn new(since: Time, class: Class, form: Form) -> Pending {
-        Pending { since, class, form, is_taken_over: false, is_busy: false, refusals: 0, rests: 0 }
+        Pending { since, class, form, is_taken_over: false, is_busy: false, may_differ: true, refusals: 0, rests: 0 }
     }
 }
 
@@ -119,6 +121,14 @@ impl Backlog {
 
     pub(super) fn get(&self, id: RecordId) -> Option<Pending> {
         self.keys.get(&id).map(|(pending, _)| *pending)
+    }
+
+    /// Whether a key at this position is pending.
+    pub(super) fn has_at(&self, position: u64) -> bool {
+        self.keys
+            .range(RecordId { position, label: 0, print: 0 }..)
+            .next()
+            .is_some_and(|(id, _)| id.position == position)
     }
 
     /// Adds a key that is not pending. It is taken, so the caller must put it back.
@@ -228,7 +238,7 @@ impl Backlog {
 
     fn take(&mut self, id: RecordId, from: Place) -> Option<Pending> {
         let (pending, place) = self.keys.get_mut(&id).filter(|(_, place)| *place == from)?;
-        *place = Place::Taken;
+        (*place, pending.may_differ) = (Place::Taken, false);
         Some(*pending)
     }
 

@@ -1,7 +1,8 @@
 //! A reader that is not the sender of a partition asks the sender what has become of its pending keys. So a value
 //! crosses once. It sends a key itself if the sender cannot confirm it, for example because the key is never at rest.
 //!
-//! Invariant: a key is only called delivered by a reader that holds the same state and has nothing pending for it.
+//! Invariant: a key is only called delivered by a reader that has nothing pending for it, and that holds the same state
+//! or has had it confirmed.
 
 use std::collections::BTreeMap;
 
@@ -116,6 +117,10 @@ impl Partner {
     /// What has become of a record that another reader holds.
     fn fate(&self, store: &dyn Store, shared: &Shared, Fingerprint { position, item_hash }: Fingerprint) -> Checked {
         let (partition, link) = (partition_at(shared, position), shared.live_link(self.id));
+        let is_syncing = self.syncs.covers(partition, position);
+        if self.confirmed.contains(item_hash) && !is_syncing && !self.backlog.has_at(position) {
+            return Checked::Delivered;
+        }
         let entries = walk(store, position..=position);
         let Some(entry) = entries.max_by_key(|entry| entry.description.item_hash == item_hash) else {
             return Checked::Unknown;
@@ -128,7 +133,7 @@ impl Partner {
             let usual_ms = shared.settings.region_interval_ms + 2 * link.map_or(0, |link| link.round_trip_ms);
             !pending.is_busy && (pending.class.is_of_sync || pending.since.until(clock(shared)) >= usual_ms)
         };
-        match (self.backlog.get(entry.id), self.syncs.covers(partition, position)) {
+        match (self.backlog.get(entry.id), is_syncing) {
             (None, false) if entry.description.item_hash == item_hash => Checked::Delivered,
             (None, true) if link.is_some() => Checked::Pending,
             (Some(pending), _) if link.is_some() && waits_its_turn(pending) => Checked::Pending,

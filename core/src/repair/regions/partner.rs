@@ -14,6 +14,7 @@ use super::labels_of;
 use super::sender::Calls;
 use crate::base::id::{Incarnation, PartitionId, RegionId};
 use crate::base::planted::{Bug, planted};
+use crate::base::recent::Recent;
 use crate::base::store::{RecordId, Store};
 use crate::base::time::Time;
 use crate::data::index::walk;
@@ -41,6 +42,8 @@ pub(super) struct Partner {
     pub(super) has_log_space: bool,
     pub(super) calls: Calls,
     pub(super) checks: Checks,
+    /// The item hashes that the region has lately confirmed to this node. They answer most checks without the index.
+    pub(super) confirmed: Recent<u64>,
 }
 
 /// The node that sends the keys of a partition, or `None` if this one does not read it.
@@ -64,7 +67,12 @@ pub(super) fn follow_layout(
     let Some(regions) = shared.regions() else { return Vec::new() };
     for (name, id) in regions.partners() {
         let keys_max = shared.settings.pending_keys_max / 2;
-        let partner = before.remove(&id).unwrap_or_else(|| Partner { id, keys_max, ..Partner::default() });
+        let partner = before.remove(&id).unwrap_or_else(|| Partner {
+            id,
+            keys_max,
+            confirmed: Recent::new(shared.mixed(id.0)),
+            ..Partner::default()
+        });
         partners
             .insert(id, Partner { name: name.clone(), labels: labels_of(store, regions.buckets_of(name)), ..partner });
     }
@@ -93,9 +101,12 @@ impl Partner {
     /// The record `id` has changed. Only the write of a client is sent at once, because the region may get any other
     /// from somebody else.
     pub(super) fn note_write(&mut self, shared: &Shared, id: RecordId, cause: Cause) {
-        let Some(sender) = sender_at(shared, id) else { return };
+        let Some(sender) = sender_at(shared, id) else {
+            return self.backlog.change(id, |pending| pending.may_differ = true);
+        };
         let (is_own, is_fresh) = (sender == shared.me(), matches!(cause, Cause::Client | Cause::Replicated));
         if let Some(pending) = self.backlog.get(id) {
+            self.backlog.change(id, |pending| pending.may_differ = true);
             if is_own && is_fresh && pending.form == Form::Hash {
                 self.backlog.change(id, |pending| pending.form = Form::Fresh);
                 self.backlog.hurry(id, false);
@@ -141,7 +152,8 @@ impl Partner {
         (id, item_hash): (RecordId, u64),
         since: Time,
     ) {
-        let is_same = store.entry(id).is_none_or(|entry| entry.description.item_hash == item_hash);
+        let is_same = self.backlog.get(id).is_none_or(|pending| !pending.may_differ)
+            || store.entry(id).is_none_or(|entry| entry.description.item_hash == item_hash);
         if is_same || planted(Bug::ConfirmationEndsNewerState) {
             return self.backlog.end(id);
         }

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use super::backlog::{Form, Pending, clock};
+use super::backlog::{Form, clock};
 use super::greetings::hang_up;
 use super::partner::{Partner, sender_at};
 use crate::base::flow::Flow;
 use crate::base::id::Key;
-use crate::base::store::{Entry, Found, RecordId, Store, StoreError};
+use crate::base::store::{Found, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::record::Stored;
 use crate::data::tree::item_hash;
@@ -26,7 +26,7 @@ const KEY_BYTES: u64 = 64;
 /// How many keys may be unanswered.
 const KEYS_IN_FLIGHT_MAX: usize = 4_096;
 /// Keys are gathered for this part of an interval, because a call costs more than a key.
-const GATHER_SHARE: u64 = 100;
+const GATHER_SHARE: u64 = 50;
 /// If a call has so many refused states or bytes, the region has a general problem, and gets a rest.
 const REFUSED_KEYS: usize = 32;
 /// The wait of a key that is refused again and again doubles so often.
@@ -123,7 +123,13 @@ impl Partner {
         let (mut hashes, mut bytes) = (Vec::new(), 0);
         for _ in 0..BATCH_KEYS {
             let Some((id, pending)) = self.backlog.take_ready() else { return (hashes, false) };
-            let Some(entry) = self.sendable(store, shared, id, pending) else { continue };
+            let Some(entry) = store.entry(id) else {
+                self.backlog.end(id);
+                continue;
+            };
+            if !self.is_sendable(shared, id, entry.is_damaged) {
+                continue;
+            }
             let is_young = pending.since.until(clock(shared)) < shared.region_timeout_ms();
             if pending.form == Form::State || (pending.form == Form::Fresh && is_young) {
                 self.calls.unread.push(id);
@@ -138,20 +144,20 @@ impl Partner {
         (hashes, true)
     }
 
-    /// The entry of a taken key if it can be sent now. Otherwise the key is put back or ended.
-    fn sendable(&mut self, store: &dyn Store, shared: &Shared, id: RecordId, pending: Pending) -> Option<Entry> {
-        let Some((sender, entry)) = sender_at(shared, id).zip(store.entry(id)) else {
+    /// Whether a taken key can be sent now. Otherwise it is put back or ended.
+    fn is_sendable(&mut self, shared: &Shared, id: RecordId, is_damaged: bool) -> bool {
+        let Some((sender, pending)) = sender_at(shared, id).zip(self.backlog.get(id)) else {
             self.backlog.end(id);
-            return None;
+            return false;
         };
         let is_own = sender == shared.me() || pending.is_taken_over;
         let is_paused = shared.links.paused.get(&id.position).is_some_and(|until| *until > shared.now());
-        if is_own && !is_paused && !entry.is_damaged {
-            return Some(entry);
+        if is_own && !is_paused && !is_damaged {
+            return true;
         }
         self.backlog.change(id, |pending| pending.class.is_own = is_own);
         self.postpone(shared, id);
-        None
+        false
     }
 
     fn send_hashes(&mut self, shared: &mut Shared, keys: Vec<(RecordId, u64)>) {
@@ -164,7 +170,7 @@ impl Partner {
         let (mut keys, mut states, mut bytes) = (Vec::new(), Vec::new(), 0);
         for id in std::mem::take(&mut self.calls.unread) {
             // The layout may have changed while the disk was read.
-            if self.backlog.get(id).and_then(|pending| self.sendable(store, shared, id, pending)).is_none() {
+            if !self.is_sendable(shared, id, false) {
                 continue;
             }
             let Found::Whole((place, record)) = store.read(id)? else {
@@ -220,7 +226,10 @@ impl Partner {
         let outcomes = outcomes.iter().copied().chain(std::iter::repeat(Delivery::Missing));
         for (&(id, item_hash), outcome) in call.keys.iter().zip(outcomes) {
             match (outcome, call.token) {
-                (Delivery::Stored, _) => self.confirm(store, shared, (id, item_hash), call.read_at),
+                (Delivery::Stored, _) => {
+                    self.confirmed.insert(item_hash);
+                    self.confirm(store, shared, (id, item_hash), call.read_at);
+                }
                 (Delivery::Missing, Some(_)) => {
                     refused += 1;
                     self.backlog.change(id, |pending| {
