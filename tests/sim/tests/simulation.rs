@@ -167,6 +167,11 @@ fn a_region_does_not_defeat_its_own_rounds_by_asking_for_what_the_others_have_th
 }
 
 #[test]
+fn the_pauses_of_several_gateways_do_not_keep_a_key_from_being_granted() {
+    assert_eq!(check(495, Mode::Regions).err(), None);
+}
+
+#[test]
 fn a_region_that_was_given_up_may_keep_what_the_other_reaps_afterwards() {
     assert_eq!(check(1987, Mode::Regions).err(), None);
 }

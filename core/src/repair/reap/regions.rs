@@ -198,7 +198,9 @@ impl Reaping {
     pub(crate) fn refuses_token(&mut self, shared: &Shared, key: &Key, mark: Mark) -> bool {
         let is_stale = mark < self.grants.oldest_stamp(key) && !planted(Bug::StaleTokenTaken);
         if is_stale {
-            self.grants.pause(key, shared.now(), shared.settings.hint_interval_ms);
+            self.grants.pause(key, shared.now(), shared.settings.hint_interval_ms, true);
+        } else {
+            self.grants.end_foreign_pause(key);
         }
         is_stale
     }

@@ -62,6 +62,8 @@ struct Pause {
     for_ms: u64,
     /// The key that has caused it.
     position: u128,
+    /// Whether that was a state of another region, which needs only this node to take it.
+    is_foreign: bool,
 }
 
 impl Grants {
@@ -76,14 +78,14 @@ impl Grants {
 
     /// A hint or repair of `key` was refused. While refusals go on, each pause is twice as long as the last. One
     /// that gets through ends no pause, because a hint may need several nodes to take the same attempt.
-    pub(super) fn pause(&mut self, key: &Key, now: Time, least_ms: u64) {
+    pub(super) fn pause(&mut self, key: &Key, now: Time, least_ms: u64, is_foreign: bool) {
         if self.is_paused(key, now) {
             return;
         }
         let most_ms = least_ms.saturating_mul(STRETCH_MAX);
         let last = self.paused.get(&entry_of(key)).filter(|last| last.since.plus(last.for_ms).until(now) < most_ms);
         let for_ms = last.map_or(least_ms, |last| last.for_ms).saturating_mul(2).min(most_ms);
-        self.paused.insert(entry_of(key), Pause { since: now, for_ms, position: key.position() });
+        self.paused.insert(entry_of(key), Pause { since: now, for_ms, position: key.position(), is_foreign });
     }
 
     /// All members have granted `key`, so no hint or repair of it is expected, and its next pause may be short again.
@@ -91,6 +93,14 @@ impl Grants {
     pub(super) fn end_pauses(&mut self, key: &Key, now: Time) {
         let is_own = self.paused.get(&entry_of(key)).is_some_and(|pause| pause.position == key.position());
         if is_own && !self.is_paused(key, now) {
+            self.paused.remove(&entry_of(key));
+        }
+    }
+
+    /// A foreign state of `key` has got through. If its pause went on, the growing pauses of several gateways could
+    /// leave no moment at which all members grant the key.
+    pub(super) fn end_foreign_pause(&mut self, key: &Key) {
+        if self.paused.get(&entry_of(key)).is_some_and(|pause| pause.is_foreign && pause.position == key.position()) {
             self.paused.remove(&entry_of(key));
         }
     }
@@ -190,7 +200,7 @@ impl Reaping {
             && envelope.message.class() == Class::Background
             && shared.is_member(from)
         {
-            self.grants.pause(&copy.key, shared.now(), shared.settings.hint_interval_ms);
+            self.grants.pause(&copy.key, shared.now(), shared.settings.hint_interval_ms, false);
         }
         is_refused
     }

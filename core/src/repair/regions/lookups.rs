@@ -99,7 +99,7 @@ fn write_quorum(shared: &Shared) -> u32 {
     own.fold(shared.settings.cluster.write_quorum, u32::max)
 }
 
-/// Which of these records count as copies here. The region learns nothing of buckets that it does not share.
+/// Which of these records count as copies here. Stored ones count only in the buckets that the region shares.
 pub(super) fn have(
     partner: Option<&Partner>,
     dropped: &Dropped,
