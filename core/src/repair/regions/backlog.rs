@@ -133,13 +133,29 @@ impl Backlog {
 
     /// Adds a key that is not pending. It is taken, so the caller must put it back.
     pub(super) fn add(&mut self, id: RecordId, pending: Pending) {
-        if !self.ended.remove(&id) {
-            self.unsaved.push(id);
-        }
+        self.note_unsaved(id);
         self.restore(id, pending);
     }
 
-    /// The same for a key that is on disk.
+    /// Adds a key that is not pending, to be sent after all others, or else to be looked at when it is `due`. Every
+    /// write comes here, so the key is looked up only once.
+    pub(super) fn enqueue(&mut self, id: RecordId, pending: Pending, due: Option<Time>) {
+        self.note_unsaved(id);
+        self.keys.insert(id, (pending, if due.is_some() { Place::Waiting } else { Place::Ready }));
+        self.count_in(pending, true);
+        match due {
+            Some(due) => self.waiting.push_back((due, id)),
+            None => self.ready.push_back(id),
+        }
+    }
+
+    fn note_unsaved(&mut self, id: RecordId) {
+        if !self.ended.remove(&id) {
+            self.unsaved.push(id);
+        }
+    }
+
+    /// Adds a key that is on disk, as taken.
     pub(super) fn restore(&mut self, id: RecordId, pending: Pending) {
         self.keys.insert(id, (pending, Place::Taken));
         self.count_in(pending, true);

@@ -120,14 +120,10 @@ impl Partner {
             }
             return;
         }
-        self.backlog
-            .add(id, Pending::new(clock(shared), class, if is_own && is_fresh { Form::Fresh } else { Form::Hash }));
+        let pending = Pending::new(clock(shared), class, if is_own && is_fresh { Form::Fresh } else { Form::Hash });
         // The region from which a state has come sends it to all others itself, and gets the time for that.
-        if is_own && !matches!(cause, Cause::Region { .. }) {
-            self.backlog.send(id, false)
-        } else {
-            self.postpone(shared, id)
-        }
+        let waits = !is_own || matches!(cause, Cause::Region { .. });
+        self.backlog.enqueue(id, pending, waits.then(|| shared.now().plus(shared.settings.region_interval_ms)));
     }
 
     /// The region asks for the records at these positions.

@@ -118,6 +118,14 @@ async fn print_costs(keys: u64, time: Duration) {
         turns.compare(|run| run.nodes_cpu_us_per_op)
     };
     println!("  in a bucket that is not shared: {}", compare(&mut sides).await);
+    sides[1] = Sender::new(keys, None).await;
+    let beside = Turns::take(ROUNDS, async |side| {
+        let [measured, neighbour] = &mut sides;
+        let run = async |sender: &mut Sender| sender.run(Kind::Puts, IN_FLIGHT, time * 3 / ROUNDS).await;
+        if side == 0 { run(measured).await } else { tokio::join!(run(measured), run(neighbour)).0 }
+    });
+    let beside = beside.await.compare(|run| run.nodes_cpu_us_per_op);
+    println!("  without a link, but beside another busy cluster, as the receiving region is one: {beside}");
     sides[1] = Sender::new(keys, Some((DELAY_MS, LOADED))).await;
     let shared = compare(&mut sides).await;
     println!("  in a shared bucket: {shared} (at most 1.25, {})", met(shared.ratio <= 1.25));
