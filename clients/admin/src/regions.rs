@@ -65,7 +65,8 @@ pub fn needs_order(declared: &Declaration, layout: &Layout) -> bool {
 }
 
 /// Keeps an old manifest from declaring a region again that was given up, also by a restore, and from turning the nodes
-/// away from its successor. From then on, the entry `name` counts only if its `gone` names a cluster of that region.
+/// away from its successor. From then on, the entry `name` counts only if its `gone` names the last cluster that
+/// was given up, or the present one.
 ///
 /// Returns a sentence if it has changed `declared`.
 pub fn ignore_outdated(
@@ -75,7 +76,7 @@ pub fn ignore_outdated(
     gone: Option<[u8; 16]>,
 ) -> Option<String> {
     let (held, former) = (named(layout, name), || layout.regions_gone.iter().filter(|region| region.name == name));
-    if former().chain(held).any(|region| gone.is_some_and(|id| id == *region.cluster_id)) {
+    if former().next_back().into_iter().chain(held).any(|region| gone.is_some_and(|id| id == *region.cluster_id)) {
         return None;
     }
     let id: String = former().next_back()?.cluster_id.iter().map(|byte| format!("{byte:02x}")).collect();

@@ -20,7 +20,14 @@ pub type ClusterId = [u8; 16];
 
 /// The drains of all clusters, by the UID of the KVCluster.
 #[derive(Debug, Default)]
-pub struct Drains(Mutex<BTreeMap<String, BTreeMap<ClusterId, Drain>>>);
+pub struct Drains(Mutex<BTreeMap<String, Memory>>);
+
+#[derive(Debug, Default)]
+struct Memory {
+    drains: BTreeMap<ClusterId, Drain>,
+    /// Whether a drain may have gone on while this operator could not watch it.
+    has_gap: bool,
+}
 
 #[derive(Debug)]
 struct Drain {
@@ -40,28 +47,30 @@ impl Drains {
         answered_at: Timestamp,
     ) -> BTreeMap<ClusterId, GiveUp> {
         let uid = cluster.metadata.uid.clone().unwrap_or_default();
-        let mut verdicts = BTreeMap::new();
-        let Some(layout) = &observed.layout else { return verdicts };
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut before = all.remove(&uid).unwrap_or_default();
-        let status = cluster.status.as_ref();
-        let is_experiment = status.and_then(|status| status.chaos.as_ref()).is_some_and(|chaos| !chaos.is_settled());
-        let mut conditions = status.iter().flat_map(|status| &status.conditions);
-        let was_draining = conditions.any(|it| it.type_ == SHARED && it.reason == Reason::ChangingRegions.to_string());
+        let (before, mut verdicts) = (all.remove(&uid), BTreeMap::new());
+        let Memory { mut drains, has_gap } =
+            before.unwrap_or_else(|| Memory { drains: BTreeMap::new(), has_gap: may_have_drained(cluster) });
+        let Some(layout) = &observed.layout else {
+            if !cluster.spec.regions_gone().is_empty() {
+                all.insert(uid, Memory { has_gap: has_gap || !drains.is_empty(), drains });
+            }
+            return verdicts;
+        };
+        let chaos = cluster.status.as_ref().and_then(|status| status.chaos.as_ref());
         let members: Vec<&StatusReply> =
             observed.nodes.values().filter(|node| node.state() == NodeState::Serving).collect();
         for id in cluster.spec.regions_gone() {
             let Some(region) = with_id(layout, &id).filter(|_| !verdicts.contains_key(&id)) else { continue };
-            let is_inherited = was_draining && !before.contains_key(&id);
             let new = || Drain { began: asked_at, arrival: Arrival::new(&region.name) };
-            let mut drain = before.remove(&id).unwrap_or_else(new);
+            let mut drain = drains.remove(&id).unwrap_or_else(new);
             let since = |at: Timestamp| at.duration_since(drain.began).try_into().unwrap_or_default();
             let (asked, answered) = (since(asked_at), since(answered_at));
-            if is_experiment || is_inherited {
+            if has_gap || chaos.is_some_and(|chaos| !chaos.is_settled()) {
                 drain.arrival.presume_alive(asked);
             }
             verdicts.insert(id, drain.arrival.look_to_give_up(layout, &members, asked, answered));
-            all.entry(uid.clone()).or_default().insert(id, drain);
+            all.entry(uid.clone()).or_default().drains.insert(id, drain);
         }
         verdicts
     }
@@ -70,4 +79,11 @@ impl Drains {
     pub fn forget(&self, uid: &str) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(uid);
     }
+}
+
+/// Whether the status allows that an earlier operator was waiting for a drain.
+fn may_have_drained(cluster: &KVCluster) -> bool {
+    let reasons = [Reason::ChangingRegions, Reason::Paused].map(|reason| reason.to_string());
+    let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.type_ == SHARED && reasons.contains(&condition.reason))
 }

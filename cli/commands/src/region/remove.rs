@@ -14,6 +14,7 @@ use crate::error::Failure;
 use crate::program;
 use crate::style::{self, hex, one_line};
 
+const LOST: &str = "writes that it had not sent here are lost";
 const UNCHANGED: &str = "Nothing was changed.";
 
 /// Runs the command.
@@ -32,14 +33,13 @@ pub async fn run(args: &RemoveArgs, endpoints: &Endpoints) -> Result<(), Failure
         return style::print_text(&format!("cluster {} was given up already; nothing to change\n", hex(&id)));
     }
     check_id(&view.layout, name, &id)?;
-    let is_drained = !args.accept_loss && drain(name, args.timeout, endpoints).await?;
+    let what = if args.accept_loss { LOST } else { drain(name, args.timeout, endpoints).await? };
     let request = |layout: &Layout| {
         // Somebody else may have been faster, and a successor may have the name by now.
         let regions = (!regions::is_gone(layout, &id)).then(|| regions::to_wire(&without(layout, name)));
         Ok(EditLayoutRequest { regions, regions_gone: vec![id.to_vec().into()], ..EditLayoutRequest::default() })
     };
     order(endpoints, request).await?;
-    let what = if is_drained { "both backlogs had drained" } else { "writes that it had not sent here are lost" };
     style::print_text(&format!(
         "{name} is given up, and {what}\nonly a new cluster can take its place; in a manifest, its entry needs `gone: {}`\n",
         hex(&id)
@@ -59,24 +59,24 @@ fn check_id(layout: &Layout, name: &str, id: &[u8]) -> Result<(), Failure> {
     Err(Failure::conflict(format!("{} is not the cluster id of {name}, but {whose}", hex(id))).hint(hint))
 }
 
-/// Waits until the region may be given up. Returns whether that loses nothing.
-async fn drain(name: &str, limit: Option<Duration>, endpoints: &Endpoints) -> Result<bool, Failure> {
+/// Waits until the region may be given up. Returns what has become of its writes.
+async fn drain(name: &str, limit: Option<Duration>, endpoints: &Endpoints) -> Result<&'static str, Failure> {
     let mut arrival = Arrival::new(name);
-    let step = |Look { view, asked_at, answered_at }: Look<'_>| match arrival.look_to_give_up(
-        &view.layout,
-        &members(view),
-        asked_at,
-        answered_at,
-    ) {
-        GiveUp::Drained => Ok(Step::Done(true)),
-        GiveUp::AtOnce => Ok(Step::Done(false)),
-        GiveUp::Wait(Obstacle::Interrupted) => {
-            Err(Failure::unavailable(format!("the link to {name} broke before the backlogs drained")))
-        }
-        GiveUp::Wait(obstacle) => Ok(Step::Wait(format!("draining {name}: {obstacle}"))),
+    let step = |Look { view, asked_at, answered_at }: Look<'_>| {
+        Ok(match arrival.look_to_give_up(&view.layout, &members(view), asked_at, answered_at) {
+            GiveUp::Drained => Step::Done("both backlogs had drained"),
+            GiveUp::Received => Step::Done("its backlog had drained"),
+            GiveUp::AtOnce => Step::Done(LOST),
+            GiveUp::Wait(Obstacle::Interrupted) => {
+                return Err(Failure::unavailable(format!("the link to {name} broke before the backlogs drained")));
+            }
+            GiveUp::Wait(obstacle) => Step::Wait(format!("draining {name}: {obstacle}")),
+        })
     };
     let advice = format!(
-        "Stop the clients of {name}, have all nodes run, and repeat this. --accept-loss does not wait. {UNCHANGED}"
+        "{UNCHANGED} Stop the clients of {name}, and have all nodes run. Repeat this only when `{}` shows that {name} \
+         answers, because a silent region goes at once, without its unsent writes. --accept-loss does not wait.",
+        program::command("region status")
     );
     follow(endpoints, limit, step).await.map_err(|failure| failure.and_hint(&advice))
 }

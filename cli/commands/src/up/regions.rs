@@ -120,10 +120,6 @@ async fn turn(plan: &Plan, declared: &Declaration, drains: &mut Drains) -> Resul
         return Ok(Turn::Done(remark));
     }
     let (declared, remarks) = without_gone(plan, declared, &view.layout);
-    if let Some(error) = plan.spec.lacks_per_region(&regions::linked_buckets(&view.layout)) {
-        let why = "A bucket stays shared until its regions are given up";
-        return Ok(Turn::Done(format!("warning: {error}. {why}. Correct the manifest, and start again\n")));
-    }
     let regions_gone = match drains.look(&view, asked_at) {
         Ok(ids) => ids,
         // Order: a new bucket is declared during the drain, which must include it. But the entry of a region that leaves
@@ -148,7 +144,17 @@ async fn turn(plan: &Plan, declared: &Declaration, drains: &mut Drains) -> Resul
     let given_up = regions_gone.iter().filter_map(|id| regions::with_id(&view.layout, id));
     let given_up =
         given_up.map(|gone| format!("region {}, cluster {}, is given up\n", gone.name, hex(&gone.cluster_id)));
-    Ok(Turn::Done(given_up.collect::<String>() + &remarks))
+    Ok(Turn::Done(given_up.collect::<String>() + &remarks + &warn_of_locks(plan, &view.layout, &regions_gone)))
+}
+
+/// What to say if a Redis database lacks `PerRegion` in a bucket that stays shared after the `gone` regions have left.
+fn warn_of_locks(plan: &Plan, layout: &Layout, gone: &[Bytes]) -> String {
+    let mut shared = regions::linked_buckets(layout);
+    for region in gone.iter().filter_map(|id| regions::with_id(layout, id)) {
+        shared.buckets.values_mut().for_each(|regions| regions.retain(|name| *name != region.name));
+    }
+    let advice = "A bucket stays shared until its regions are given up. Correct the manifest, and start again";
+    plan.spec.lacks_per_region(&shared).map(|error| format!("warning: {error}. {advice}\n")).unwrap_or_default()
 }
 
 /// What to say if the manifest renames a region that others know.
@@ -195,18 +201,19 @@ impl Drains {
     /// Errors: what a drain waits for.
     fn look(&mut self, view: &View, asked_at: Duration) -> Result<Vec<Bytes>, String> {
         let (layout, answered_at, mut ids) = (&view.layout, self.began.elapsed(), Vec::new());
+        let mut waiting = Vec::new();
         for (entry, arrival) in &mut self.each {
             let held = regions::named(layout, &entry.name);
             let Some(held) = held.filter(|held| entry.gone_id().is_some_and(|id| id == *held.cluster_id)) else {
                 continue;
             };
             match arrival.look_to_give_up(layout, &region::members(view), asked_at, answered_at) {
-                GiveUp::AtOnce | GiveUp::Drained => ids.push(held.cluster_id.clone()),
+                GiveUp::AtOnce | GiveUp::Received | GiveUp::Drained => ids.push(held.cluster_id.clone()),
                 GiveUp::Wait(obstacle) => {
-                    return Err(format!("{} is given up when it has drained: {obstacle}", held.name));
+                    waiting.push(format!("{} is given up when it has drained: {obstacle}", held.name))
                 }
             }
         }
-        Ok(ids)
+        if waiting.is_empty() { Ok(ids) } else { Err(waiting.join("; ")) }
     }
 }

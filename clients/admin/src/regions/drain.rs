@@ -50,6 +50,8 @@ pub enum Obstacle {
 pub enum GiveUp {
     /// Nothing is exchanged with it, so waiting would not help. What it has not sent is lost.
     AtOnce,
+    /// It cannot be called, but all its writes have arrived.
+    Received,
     /// Both backlogs have drained.
     Drained,
     /// It still answers, and writes are on their way.
@@ -100,6 +102,16 @@ impl Arrival {
         if buckets.is_empty() {
             return Err(Obstacle::NothingShared);
         }
+        self.look_at_ours(layout, members, asked_at, answered_at)
+    }
+
+    fn look_at_ours(
+        &mut self,
+        layout: &Layout,
+        members: &[&StatusReply],
+        asked_at: Duration,
+        answered_at: Duration,
+    ) -> Result<(), Obstacle> {
         if layout.version != self.layout_version {
             *self = Arrival { layout_version: layout.version, heard_at: self.heard_at, ..Arrival::new(&self.region) };
         }
@@ -121,7 +133,8 @@ impl Arrival {
         asked_at: Duration,
         answered_at: Duration,
     ) -> GiveUp {
-        let ours = self.look(layout, members, asked_at, answered_at);
+        let ours = self.look_at_ours(layout, members, asked_at, answered_at);
+        let ours = no_open_offer(layout, &self.region).and(ours);
         if named(layout, &self.region).is_none() || !buckets_with(layout, &self.region).iter().any(|(_, it)| *it) {
             return GiveUp::AtOnce;
         }
@@ -138,10 +151,14 @@ impl Arrival {
         }
         // Our calls do not get through, but what can be lost depends on its calls.
         if summary.receiving.is_some() {
-            return theirs.map_or_else(GiveUp::Wait, |()| GiveUp::AtOnce);
+            return theirs.map_or_else(GiveUp::Wait, |()| GiveUp::Received);
         }
-        let is_recent = self.heard_at.is_some_and(|at| asked_at < at + SILENCE_MAX);
-        if is_silent && is_recent { GiveUp::Wait(Obstacle::Interrupted) } else { GiveUp::AtOnce }
+        if self.heard_at.is_some_and(|at| asked_at < at + SILENCE_MAX) {
+            return GiveUp::Wait(Obstacle::Interrupted);
+        }
+        // A refusal comes at once, so the region may not have had the time to call members that have just started.
+        let has_listened = is_silent || asked_at >= Duration::from_millis(FIRST_ANSWER_MS);
+        if has_listened { GiveUp::AtOnce } else { GiveUp::Wait(Obstacle::Unreported { reported: 0 }) }
     }
 
     fn note_signs_of_life(&mut self, members: &[&StatusReply], asked_at: Duration) {
@@ -162,6 +179,14 @@ impl Arrival {
         }
         outcome
     }
+}
+
+/// An offer that cannot be withdrawn does not count. If the region still wants that bucket, its reports say so.
+fn no_open_offer(layout: &Layout, region: &str) -> Result<(), Obstacle> {
+    let has = |names: &[String]| names.iter().any(|name| name == region);
+    let mut buckets = layout.regions.iter().flat_map(|wire| &wire.buckets);
+    let open = buckets.find(|bucket| has(&bucket.regions) && !has(&bucket.committed));
+    open.map_or(Ok(()), |bucket| Err(Obstacle::NotLinked { bucket: bucket.name.clone() }))
 }
 
 type MemberBacklog<'a> = (&'a StatusReply, &'a RegionProgress);

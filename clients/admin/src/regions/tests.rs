@@ -71,6 +71,11 @@ fn give_up(members: &[StatusReply], waited_ms: u64) -> GiveUp {
     look_to_give_up(&mut arrival, members, waited_ms)
 }
 
+/// The members when its address leads to another cluster, and it does not call.
+fn refused() -> Vec<StatusReply> {
+    members(|_, us| (us.is_reachable, us.is_refused, us.receiving) = (false, true, Vec::new()))
+}
+
 /// The members when neither region has reached the other for so long.
 fn apart(silent_ms: u64) -> Vec<StatusReply> {
     members(|_, us| (us.is_reachable, us.silent_ms, us.receiving) = (false, silent_ms, Vec::new()))
@@ -173,7 +178,8 @@ fn a_region_that_answers_is_given_up_only_when_both_backlogs_have_drained() {
 
 #[test]
 fn a_silent_or_refused_region_is_given_up_at_once_but_not_by_members_that_have_just_started() {
-    assert_eq!(give_up(&members(|_, us| (us.is_refused, us.receiving) = (true, Vec::new())), 0), GiveUp::AtOnce);
+    assert!(matches!(give_up(&refused(), 0), GiveUp::Wait(_)));
+    assert_eq!(give_up(&refused(), 5_000), GiveUp::AtOnce);
     assert_eq!(give_up(&apart(9_000)[..2], 0), GiveUp::AtOnce);
     assert!(matches!(give_up(&apart(0), 0), GiveUp::Wait(_)));
     assert!(matches!(give_up(&[], 9_000), GiveUp::Wait(_)));
@@ -189,7 +195,7 @@ fn a_region_that_cannot_be_called_but_still_calls_sends_its_backlog_first() {
             })
         };
         assert!(matches!(give_up(&calling(1), 2_000), GiveUp::Wait(Obstacle::Receiving { .. })));
-        assert_eq!(give_up(&calling(0), 2_000), GiveUp::AtOnce);
+        assert_eq!(give_up(&calling(0), 2_000), GiveUp::Received);
     }
 }
 
@@ -221,5 +227,6 @@ fn a_region_that_has_answered_during_its_drain_is_lost_only_after_a_long_silence
     assert_eq!(look_to_give_up(&mut arrival, &apart(6_000), 5_000), GiveUp::AtOnce, "it answered before the drain");
     look_to_give_up(&mut arrival, &last_heard(500), 10_000);
     assert_eq!(look_to_give_up(&mut arrival, &apart(6_500), 16_000), GiveUp::Wait(Obstacle::Interrupted));
+    assert_eq!(look_to_give_up(&mut arrival, &refused(), 17_000), GiveUp::Wait(Obstacle::Interrupted));
     assert_eq!(look_to_give_up(&mut arrival, &apart(601_000), 610_500), GiveUp::AtOnce);
 }

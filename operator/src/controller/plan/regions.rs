@@ -10,7 +10,7 @@
 mod report;
 
 use driftkv_admin::regions::{
-    Declaration, GiveUp, Obstacle, ignore_outdated, linked_buckets, needs_order, to_wire, with_id,
+    Declaration, GiveUp, Obstacle, buckets_with, ignore_outdated, linked_buckets, needs_order, to_wire, with_id,
 };
 use driftkv_proto::v1::{EditLayoutRequest, Layout, Region};
 
@@ -24,16 +24,19 @@ use crate::crd::KVCluster;
 pub use report::SHARED;
 pub(super) use report::{condition, requeue, statuses};
 
+const WAY_OUT: &str = "To go on without what it has not sent, switch it off.";
+
 /// The next step. `None`: the layout has all that the spec says about regions, or the nodes form no cluster.
 pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation, rollout: &Rollout) -> Option<Step> {
     let layout = inputs.observed.layout.as_ref().filter(|_| *formation == Formation::Formed)?;
     let leaving = inputs.observed.give_ups.iter().filter_map(|(id, verdict)| Some((with_id(layout, id)?, verdict)));
     let leaving: Vec<(&Region, &GiveUp)> = leaving.collect();
     let declared = to_declare(inputs.cluster, layout, leaving.iter().map(|(region, _)| *region));
-    // The declaration may add a bucket that must still come from the region.
-    let (may_go, draining): (Vec<_>, Vec<_>) = leaving
-        .iter()
-        .partition(|(_, verdict)| **verdict == GiveUp::AtOnce || (**verdict == GiveUp::Drained && declared.is_none()));
+    let (may_go, draining): (Vec<_>, Vec<_>) = leaving.iter().partition(|(region, verdict)| match verdict {
+        GiveUp::AtOnce | GiveUp::Received => true,
+        GiveUp::Drained => !declared.as_ref().is_some_and(|declared| adds_bucket(declared, layout, &region.name)),
+        GiveUp::Wait(_) => false,
+    });
     let (step, request) = if let Some((region, verdict)) = may_go.first() {
         let request = EditLayoutRequest { regions_gone: vec![region.cluster_id.clone()], ..Default::default() };
         (Step::wait(Reason::RegionGivenUp, giving_up(region, verdict)), request)
@@ -72,6 +75,12 @@ fn to_declare<'a>(
     (is_needed && needs_order(&declared, layout)).then_some(declared)
 }
 
+/// Whether `declared` shares a further bucket with `region`, which must then come from there before it goes.
+fn adds_bucket(declared: &Declaration, layout: &Layout, region: &str) -> bool {
+    let held = buckets_with(layout, region);
+    declared.buckets.iter().any(|(bucket, regions)| regions.contains(region) && held.iter().all(|(it, _)| it != bucket))
+}
+
 /// Takes out of `declared` what old entries say about regions that were given up. Returns a sentence for each.
 fn ignore_outdated_entries(cluster: &KVCluster, layout: &Layout, declared: &mut Declaration) -> Vec<String> {
     cluster.spec.regions.iter().filter_map(|it| ignore_outdated(declared, layout, &it.name, it.gone_id())).collect()
@@ -82,20 +91,21 @@ fn giving_up(region: &Region, verdict: &GiveUp) -> String {
     let start = format!("The region {} (cluster {}) is given up", region.name, hex(&region.cluster_id));
     let why = match verdict {
         GiveUp::AtOnce => return format!("{start}. Nothing is exchanged with it, so what it has not sent is lost."),
+        GiveUp::Received => return format!("{start}. Its backlog has drained."),
         GiveUp::Drained => return format!("{start}. Both backlogs have drained."),
         GiveUp::Wait(Obstacle::MemberSilent { node }) => format!("{node} does not report its backlog."),
         GiveUp::Wait(Obstacle::Moving) => "Partitions are moving.".to_owned(),
         GiveUp::Wait(Obstacle::Hints { node, .. }) => format!("{node} holds hints, so all members here must run."),
         GiveUp::Wait(obstacle @ (Obstacle::NotLinked { .. } | Obstacle::Linking)) => {
-            format!("It waits, because {obstacle}. Declare the bucket in both regions, or in neither.")
+            format!("It waits, because {obstacle}. Declare the bucket in all its regions, or in none. {WAY_OUT}")
         }
         GiveUp::Wait(Obstacle::Interrupted) => {
             "It has stopped answering, and counts as lost after ten minutes of silence. Remove gone to stop that."
                 .to_owned()
         }
-        GiveUp::Wait(_) => "Its clients must have left, and all its nodes must run and reach this region. \
-            To go on without what it has not sent, switch it off."
-            .to_owned(),
+        GiveUp::Wait(_) => {
+            format!("Its clients must have left, and all its nodes must run and reach this region. {WAY_OUT}")
+        }
     };
     format!("{start} when both backlogs have drained. {why}")
 }

@@ -202,7 +202,10 @@ fn a_drain_outlasts_a_break_a_pass_without_a_layout_and_a_new_operator() {
     world.observed.layout = layout;
     assert!(ordered(&pass(&mut world, &drains, 16)).is_none());
     world.remember();
-    let successor = Drains::default();
+    let (successor, layout) = (Drains::default(), world.observed.layout.take());
+    pass(&mut world, &successor, 19);
+    world.remember();
+    world.observed.layout = layout;
     assert!(ordered(&pass(&mut world, &successor, 20)).is_none());
     assert!(ordered(&pass(&mut world, &successor, 620)).is_some());
 }
