@@ -298,10 +298,10 @@ impl Observer for Regions {
         }
     }
 
-    fn on_region_behind(&mut self, shared: &Shared, key: &Key, id: RecordId, region: RegionId) {
+    fn on_region_behind(&mut self, shared: &Shared, key: &Key, id: RecordId, region: RegionId, is_changed: bool) {
         let is_noted = shared.is_shared_with(key, region) && !planted(Bug::MergeNeverSentBack);
         if let Some(partner) = self.partners.get_mut(&region).filter(|_| is_noted) {
-            partner.note_write(shared, id, Cause::Repair);
+            partner.send_back(shared, id, is_changed);
         }
     }
 

@@ -172,6 +172,13 @@ fn the_pauses_of_several_gateways_do_not_keep_a_key_from_being_granted() {
 }
 
 #[test]
+fn a_combined_counter_goes_back_to_a_region_that_sends_its_parts_to_any_owner() {
+    for seed in [3371, 8767] {
+        assert_eq!(check(seed, Mode::Regions).err(), None, "seed {seed}");
+    }
+}
+
+#[test]
 fn a_region_that_was_given_up_may_keep_what_the_other_reaps_afterwards() {
     assert_eq!(check(1987, Mode::Regions).err(), None);
 }

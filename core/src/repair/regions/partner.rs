@@ -126,6 +126,16 @@ impl Partner {
         self.backlog.enqueue(id, pending, waits.then(|| shared.now().plus(shared.settings.region_interval_ms)));
     }
 
+    /// The region has sent less than the record `id` holds. If that has changed nothing, the sender of the partition
+    /// does not notice, and would call the key delivered. So this node sends it.
+    pub(super) fn send_back(&mut self, shared: &Shared, id: RecordId, is_changed: bool) {
+        let was_pending = self.backlog.get(id).is_some();
+        self.note_write(shared, id, Cause::Repair);
+        if !is_changed && !was_pending {
+            self.backlog.change(id, |pending| pending.is_taken_over = true);
+        }
+    }
+
     /// The region asks for the records at these positions.
     pub(super) fn on_want(&mut self, store: &dyn Store, shared: &Shared, positions: &[u64]) {
         for entry in positions.iter().flat_map(|position| walk(store, *position..=*position)) {

@@ -163,7 +163,9 @@ impl<'a> Replica<'a> {
             && sent != hash
         {
             let id = self.store.id_of(&key.storage_key());
-            self.observers.iter_mut().for_each(|observer| observer.on_region_behind(self.shared, key, id, from));
+            self.observers
+                .iter_mut()
+                .for_each(|observer| observer.on_region_behind(self.shared, key, id, from, is_changed));
         }
         Ok(Local { record, hash, is_present: is_present || is_saved })
     }

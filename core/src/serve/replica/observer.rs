@@ -42,8 +42,8 @@ pub(crate) trait Observer {
     /// A record is written in the open batch.
     fn on_write(&mut self, shared: &Shared, written: &Written);
 
-    /// The record `id` knows more than the state that `region` has just sent.
-    fn on_region_behind(&mut self, _shared: &Shared, _key: &Key, _id: RecordId, _region: RegionId) {}
+    /// The record `id` knows more than the state that `region` has just sent, and which may have changed it.
+    fn on_region_behind(&mut self, _shared: &Shared, _key: &Key, _id: RecordId, _region: RegionId, _is_changed: bool) {}
 
     /// A record was removed unread, because it is damaged or its partition has moved away.
     fn on_discard(&mut self, _id: RecordId) {}
