@@ -416,6 +416,12 @@ pub enum Bug {
     TokenUnconfirmed,
     /// A region does not ask for a key that another has granted and it lacks (Regions).
     StuckKeyNotFetched,
+    /// It asks for such a key after each grant (Regions).
+    KeyFetchedWithoutPause,
+    /// A reader that has just reaped a state says that it lacks it (Regions).
+    ReapedStateComesBack,
+    /// An owner whose merge has changed nothing leaves it to the sender to send the record back (Regions).
+    OnlySenderSendsBack,
     /// An increment absorbs old provisional ones in a shared map (Regions).
     SharedProvisionalsJoin,
     /// Two clusters that have both shared a bucket before are linked (Regions).

@@ -155,32 +155,10 @@ fn a_rolled_back_disk_may_keep_a_reaped_value_that_its_node_never_shows() {
 }
 
 #[test]
-fn the_writers_of_a_reaped_key_do_not_go_round_three_regions() {
-    for seed in [1207, 4028, 4245] {
-        assert_eq!(check(seed, Mode::Regions).err(), None, "seed {seed}");
-    }
-}
-
-#[test]
-fn a_region_does_not_defeat_its_own_rounds_by_asking_for_what_the_others_have_thinned() {
-    assert_eq!(check(4605, Mode::Regions).err(), None);
-}
-
-#[test]
-fn the_pauses_of_several_gateways_do_not_keep_a_key_from_being_granted() {
-    assert_eq!(check(495, Mode::Regions).err(), None);
-}
-
-#[test]
 fn a_combined_counter_goes_back_to_a_region_that_sends_its_parts_to_any_owner() {
     for seed in [3371, 8767] {
         assert_eq!(check(seed, Mode::Regions).err(), None, "seed {seed}");
     }
-}
-
-#[test]
-fn a_region_that_was_given_up_may_keep_what_the_other_reaps_afterwards() {
-    assert_eq!(check(1987, Mode::Regions).err(), None);
 }
 
 #[test]

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::base::id::Key;
+use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::data::tree::item_hash;
 use crate::shared::Shared;
@@ -42,6 +43,7 @@ impl Dropped {
 
     /// Whether the state would bring nothing new. If something of it lived on, that takes an undamaged record.
     pub(crate) fn covers(&self, now: Time, item_hash: u64, has_record: impl Fn() -> bool) -> bool {
-        self.states.get(&item_hash).is_some_and(|(until, is_removed)| now < *until && (*is_removed || has_record()))
+        let known = self.states.get(&item_hash).filter(|_| !planted(Bug::ReapedStateComesBack));
+        known.is_some_and(|(until, is_removed)| now < *until && (*is_removed || has_record()))
     }
 }

@@ -145,7 +145,9 @@ impl Agreements {
         let mut wanted: BTreeMap<RegionId, BTreeSet<u64>> = BTreeMap::new();
         for Plan { candidate, sharers_hash, .. } in failed.into_values().filter(|_| !planted(Bug::StuckKeyNotFetched)) {
             let agreement = self.entry(&candidate, sharers_hash);
-            if agreement.waiting.is_empty() || shared.now() < agreement.want_at {
+            if agreement.waiting.is_empty()
+                || (shared.now() < agreement.want_at && !planted(Bug::KeyFetchedWithoutPause))
+            {
                 continue;
             }
             agreement.want_at = shared.now().plus(shared.region_timeout_ms() << agreement.wants);

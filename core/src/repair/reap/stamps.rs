@@ -298,3 +298,19 @@ impl Reaping {
 pub(super) fn may_take(shared: &Shared, mark: Mark) -> bool {
     mark.version <= shared.outbox.layout_version
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_foreign_state_that_gets_through_ends_its_own_pause_and_not_that_of_a_hint() {
+        let key = Key::new("b", "k");
+        for is_foreign in [false, true] {
+            let mut grants = Grants::default();
+            grants.pause(&key, Time(0), 100, is_foreign);
+            grants.end_foreign_pause(&key);
+            assert_eq!(grants.is_paused(&key, Time(1)), !is_foreign);
+        }
+    }
+}

@@ -131,7 +131,7 @@ impl Partner {
     pub(super) fn send_back(&mut self, shared: &Shared, id: RecordId, is_changed: bool) {
         let was_pending = self.backlog.get(id).is_some();
         self.note_write(shared, id, Cause::Repair);
-        if !is_changed && !was_pending {
+        if !is_changed && !was_pending && !planted(Bug::OnlySenderSendsBack) {
             self.backlog.change(id, |pending| pending.is_taken_over = true);
         }
     }

@@ -193,7 +193,7 @@ const REGIONS: &[(Bug, Invariant)] = &[
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 77] = [
+const SCRIPTED: [(Bug, Invariant, &str); 80] = [
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
     (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_does_not_lose_its_ttl"),
     (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
@@ -264,6 +264,13 @@ const SCRIPTED: [(Bug, Invariant, &str); 77] = [
     (Bug::StaleTokenTaken, Invariant::NothingIsRevived, "an_old_state_arrives_after_the_reaping"),
     (Bug::NewTokenOnOldState, Invariant::NothingIsRevived, "an_old_state_arrives_after_the_reaping"),
     (Bug::StuckKeyNotFetched, Invariant::RegionsConverge, "a_region_forgets_its_grant_after_its_drop"),
+    (Bug::KeyFetchedWithoutPause, Invariant::RegionsConverge, "a_region_asks_in_vain_for_a_key_that_it_has_dropped"),
+    (Bug::ReapedStateComesBack, Invariant::RegionsConverge, "a_reaped_state_is_offered_by_a_region_that_still_has_it"),
+    (
+        Bug::OnlySenderSendsBack,
+        Invariant::RegionsConverge,
+        "the_parts_of_a_combined_counter_reach_another_owner_than_its_sender",
+    ),
     (Bug::GrantDuringRound, Invariant::NothingIsRevived, "a_region_grants_while_the_round_of_another_runs"),
     (Bug::TokenAtAnyProcess, Invariant::NothingIsRevived, "an_old_state_reaches_a_new_member"),
     (Bug::TokenUnconfirmed, Invariant::NothingIsRevived, "a_node_that_was_declared_lost_reaches_another_region"),
@@ -310,7 +317,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::DedupRecordsEndWithTheirWriter, Invariant::RetriesAreRecognised, 12),
     (Bug::OnlyCoordinatorNotes, Invariant::RegionsConverge, 73),
     (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 25),
-    (Bug::OwnExpiryCounts, Invariant::ExpiriesAreKept, 193),
+    (Bug::OwnExpiryCounts, Invariant::ExpiriesAreKept, 348),
     (Bug::UnknownWritersPileUp, Invariant::RecordsStaySmall, 26),
     (Bug::ActorCountOutlivesEpoch, Invariant::ChangesStay, 150),
 ];

@@ -133,8 +133,10 @@ impl Oracle {
         self.counts.writes[1] += 1;
         let Some(sent) = self.writes.get_mut(&request) else { return };
         sent.acknowledged.push(cluster);
-        let seen = self.seen.get(&(cluster, sent.key.clone()));
-        let missing = own_dots(sent, request).map(|(dot, _)| dot).find(|dot| seen.is_none_or(|seen| !seen.knows(*dot)));
+        // A round from before the link may have reaped the write.
+        let known = [&self.seen, &self.buried].map(|states| states.get(&(cluster, sent.key.clone())));
+        let is_known = |dot: &Dot| known.iter().flatten().any(|state| state.knows(*dot));
+        let missing = own_dots(sent, request).map(|(dot, _)| dot).find(|dot| !is_known(dot));
         if let Some(dot) = missing {
             self.breach(
                 Invariant::WaitsAreTrue,

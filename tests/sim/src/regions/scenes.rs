@@ -1,5 +1,6 @@
 //! Scripts for the rules between regions that random runs seldom need. Each ends like a random run, and is judged alike.
 
+use driftkv_core::causality::State;
 use driftkv_core::effect::{AdminRequest, Put};
 use driftkv_core::id::Key;
 use driftkv_core::layout::{self, Duty, Member, Order};
@@ -41,6 +42,9 @@ const SCENES: &[Scene] = scenes![
     two_full_regions_refuse_each_others_keys: [ONE, ONE],
     an_old_state_arrives_after_the_reaping: [ONE, ONE],
     a_region_forgets_its_grant_after_its_drop: [ONE, ONE],
+    a_region_asks_in_vain_for_a_key_that_it_has_dropped: [ONE, ONE],
+    a_reaped_state_is_offered_by_a_region_that_still_has_it: [ONE, ONE],
+    the_parts_of_a_combined_counter_reach_another_owner_than_its_sender: [THREE, ONE],
     a_region_grants_while_the_round_of_another_runs: [THREE, ONE],
     an_old_state_reaches_a_new_member: [THREE, ONE],
     a_node_that_was_declared_lost_reaches_another_region: [THREE, ONE],
@@ -189,6 +193,58 @@ fn a_region_forgets_its_grant_after_its_drop(stage: &mut Stage) {
     stage.until("one region reaps", |world| world.stored(0, &plain()).is_empty());
     stage.pass(1_000);
     restart(&mut stage.world, 0);
+}
+
+fn a_region_asks_in_vain_for_a_key_that_it_has_dropped(stage: &mut Stage) {
+    let is_want: fn(&RegionRequest) -> bool = |request| matches!(request, RegionRequest::Want(_));
+    stage.world.wan.holds.push((0, is_want));
+    a_region_forgets_its_grant_after_its_drop(stage);
+    stage.pass(6_000);
+    let wants = stage.held(0, is_want).len();
+    stage.expect(Invariant::RegionsConverge, wants <= 4, || format!("it asks at most 4 times, not {wants}"));
+}
+
+fn a_reaped_state_is_offered_by_a_region_that_still_has_it(stage: &mut Stage) {
+    stage.world.tuning.full_sync_interval_ms = 300;
+    restart(&mut stage.world, 1);
+    stage.put(0, &plain());
+    stage.world.wan.holds.push((0, is_grants));
+    stage.delete(0, &plain());
+    stage.until("one region reaps", |world| world.stored(0, &plain()).is_empty());
+    let until = stage.world.now.plus(1_000);
+    while stage.world.now < until && stage.world.advance() {
+        let is_gone = stage.world.stored(0, &plain()).is_empty();
+        stage.expect(Invariant::RegionsConverge, is_gone, || "the state stays away".to_owned());
+    }
+    stage.world.tuning.full_sync_interval_ms = u64::MAX;
+    restart(&mut stage.world, 1);
+}
+
+/// The first region has forgotten its grant, and the parts change nothing there. Only their gateway learns that the
+/// second region is behind.
+fn the_parts_of_a_combined_counter_reach_another_owner_than_its_sender(stage: &mut Stage) {
+    stage.world.wan.holds.push((0, is_grants));
+    stage.add(0, COUNTED);
+    stage.add(3, COUNTED);
+    let (sender, writers) = (stage.world.owners(0, &counter())[0], |state: State| state.context().0.len());
+    stage.until("the parts meet", |world| writers(world.stored(3, &counter())) == 2);
+    stage.until("one region combines them", |world| {
+        let combined = world.stored(sender, &counter());
+        combined.dots().any(|(dot, _)| !world.stored(3, &counter()).knows(dot))
+    });
+    stage.pass(1_000);
+    restart(&mut stage.world, 0);
+    stage.world.wan.holds.push((1, is_states));
+    while stage.world.oracle.breaches.is_empty() {
+        let parts = stage.held(1, is_states).into_iter().find(|(_, gateway, _)| *gateway != sender);
+        if let Some(parts) = parts {
+            stage.deliver(parts);
+            return stage.until("the combined counter goes back", |world| {
+                world.stored(3, &counter()) == world.stored(sender, &counter())
+            });
+        }
+        stage.world.break_streams(|from, _| from == 3);
+    }
 }
 
 /// The second region reads its old value under the token of the running round, and grants only later.
