@@ -270,7 +270,9 @@ impl Oracle {
             }
             // The first attempt of a retried increment may be in a region that was lost.
             if is_sure(sent) && sent.adds.is_none_or(|(name, _)| name != RETRIED) {
-                let back = self.removed_by(sent) & count_in(key, last, COUNTED, wall_ms);
+                // The first durable state of a remove may be that of a replica, with increments that it has not seen.
+                let later = sent.minted.as_ref().map_or(0, |minted| count_in(key, minted, COUNTED, wall_ms));
+                let back = self.removed_by(sent) & !later & count_in(key, last, COUNTED, wall_ms);
                 broken.extend((back != 0).then(|| (Invariant::RemovedForGood, format!("{back:#x} was removed"))));
                 broken.extend(check_write(sent, *request, last, &all));
             }
