@@ -67,7 +67,7 @@ pub struct Arrival {
     without_hints: BTreeSet<u64>,
     /// When the last of them was.
     hints_gone_at: Option<Duration>,
-    /// When all nodes of the region were first known to have no hints and no backlog.
+    /// Since when all nodes of the region are known to have no hints and no backlog.
     emptied_at: Option<Duration>,
     /// When the region has last answered or called, if that was during the wait.
     heard_at: Option<Duration>,
@@ -169,14 +169,15 @@ impl Arrival {
         self.heard_at = self.heard_at.max(heard_at.filter(|at| !at.is_zero()));
     }
 
-    /// All its nodes must report an empty backlog twice, because one may hand a hint to another between their reports.
-    /// `made_at` is the earliest time at which the freshest possible report was made.
+    /// All its nodes must report an empty backlog twice in a row, because one may hand a hint to another between
+    /// their reports. A report that has just arrived was made at `made_at` or later.
     fn look_at_theirs(&mut self, members: &[&StatusReply], made_at: Duration, now: Duration) -> Result<(), Obstacle> {
         let outcome = theirs_empty(members, &self.region, made_at.saturating_sub(self.emptied_at.unwrap_or_default()));
         if outcome.is_ok() && self.emptied_at.is_none() {
             self.emptied_at = Some(now);
             return Err(Obstacle::Unconfirmed);
         }
+        self.emptied_at.take_if(|_| matches!(outcome, Err(Obstacle::Receiving { .. })));
         outcome
     }
 }
