@@ -69,8 +69,8 @@ test-long: ## much more of what chance decides: 20,000 seeds, as many with damag
 	for mode in leaderless leader members reaping maps; do SEEDS=4000 WATCHES=1 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	for mode in maps redis regions; do SEEDS=100000 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
-	STORM_SECONDS=300 MAP_ROLLOUTS=50 NEXTEST_PROFILE=long tests/run regions
 	cargo build --quiet --release --locked -p driftkv-node --bin driftkv-node
+	STORM_SECONDS=300 MAP_ROLLOUTS=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run regions
 	MAP_ROLLOUTS=50 COUNTER_SECONDS=60 COUNTER_INCREMENTS=1000000 COUNTER_CRASHES=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run maps
 	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::old -- --nocapture
 	CRASH_POINTS=1000000 DAMAGE_TRIALS=2000 cargo test --release --locked -p driftkv-log -- --nocapture

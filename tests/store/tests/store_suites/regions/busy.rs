@@ -1,5 +1,6 @@
 //! A map that both regions increment without a pause must become small again after rollouts in both.
-//! `MAP_ROLLOUTS` (3) says how often all nodes restart.
+//! `MAP_ROLLOUTS` (3) says how often all nodes restart. `COUNTER_NODE` names another `driftkv-node` than that of this
+//! build. Fifty rollouts make a map of 3 MB, which only a release build exchanges within one pause.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,6 +38,7 @@ async fn keep_adding(client: Client, is_over: Arc<AtomicBool>) -> [i64; COUNTERS
 async fn a_leaderboard_of_two_regions_is_small_and_exact_after_rollouts() {
     let _alone = crate::HEAVY.lock().await;
     let shape = Shape::of(3).with("--reap-after", &format!("{REAP_AFTER_SECONDS}s")).with("--region-delay", "20ms");
+    let shape = Shape { program: std::env::var_os("COUNTER_NODE").map(Into::into), ..shape };
     let (mut clusters, _link) = start(&shape, "b").await;
     let all_nodes = || (0..6).map(|turn| (turn % 2, turn / 2));
     for (side, node) in all_nodes() {
