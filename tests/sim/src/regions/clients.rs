@@ -122,6 +122,8 @@ struct Watcher {
     last: Option<Watched>,
     /// The token of its call, with the node and its boot.
     call: Option<(u64, usize, u32)>,
+    /// When it last heard a read that needed a fallback, because the answer of an owner was lost or late.
+    sloppy_at: Time,
 }
 
 /// All clients of a run.
@@ -163,6 +165,7 @@ impl Clients {
                 key: keys.iter().find(|key| !key.is_redis()).unwrap_or(&all[0]).clone(),
                 last: None,
                 call: None,
+                sloppy_at: Time(0),
             },
             keys,
         }
@@ -193,6 +196,7 @@ impl Clients {
         let wait = RegionWait { key: put.key.clone(), regions, holders, timeout_ms: 0 };
         self.writer.next += 1;
         self.errands.insert(self.writer.next, Errand::Confirm(put.request, other));
+        world.note(|| format!("the wait {} begins at n{node}, for cluster {other}", self.writer.next));
         world.input(
             node,
             Input::Admin { token: self.writer.next, request: AdminRequest::WaitForRegions(Box::new(wait)) },
@@ -207,6 +211,9 @@ impl Clients {
             world
                 .oracle
                 .breach(Invariant::WatchesReportChanges, format!("a watch reports {:?} again", shown(&watched)));
+        }
+        if watched.as_ref().is_some_and(|watched| !watched.reply.achieved().is_strict) {
+            self.watcher.sloppy_at = world.now;
         }
         // A bookmark may be refused, because its region is not linked yet.
         self.watcher.last = watched;
@@ -226,6 +233,7 @@ impl Clients {
         let (node, since) = (world.any_member(cluster), self.watcher.last.as_ref().map(|last| last.bookmark.clone()));
         self.writer.next += 1;
         self.watcher.call = Some((self.writer.next, node, world.hosts[node].machine.boot));
+        world.note(|| format!("watcher {} asks n{node}", self.writer.next));
         let watch = Watch { get: get(&self.watcher.key), since: since.unwrap_or_default(), wait_ms: WAIT_MS };
         world.input(node, Input::Watch { token: self.writer.next, at: world.clock(cluster), watch });
     }
@@ -285,9 +293,10 @@ impl Clients {
         Some((put, None))
     }
 
-    /// Lets regions that agree go on, until the watcher has seen what a get shows.
+    /// Lets regions that agree go on, until the watcher has seen what a get shows. Messages are still lost by chance,
+    /// so a sloppy read within the first two waits gives it two more.
     pub fn judge_watchers(&mut self, world: &mut World) {
-        let (until, mut shown, mut look_at) = (world.now.plus(2 * u64::from(WAIT_MS)), None, world.now);
+        let (began, patience_ms, mut shown, mut look_at) = (world.now, 2 * u64::from(WAIT_MS), None, world.now);
         let node = world.any_member(world.wanted()[0]);
         let mut token = 0;
         while world.advance() {
@@ -299,7 +308,7 @@ impl Clients {
             if shown.is_some() && seen == shown {
                 return;
             }
-            if world.now >= until {
+            if world.now >= self.watcher.sloppy_at.clamp(began, began.plus(patience_ms)).plus(patience_ms) {
                 return world
                     .oracle
                     .breach(Invariant::WatchersLearn, format!("a watcher ends with {seen:?}, not {shown:?}"));

@@ -132,9 +132,11 @@ impl Oracle {
     pub fn delivered(&mut self, request: RequestId, cluster: usize) {
         self.counts.writes[1] += 1;
         let Some(sent) = self.writes.get_mut(&request) else { return };
+        let own = sent.acknowledged.first().copied().unwrap_or(cluster);
         sent.acknowledged.push(cluster);
-        // A round from before the link may have reaped the write.
-        let known = [&self.seen, &self.buried].map(|states| states.get(&(cluster, sent.key.clone())));
+        // A round from before the link may have reaped the write, also when only the other side had linked.
+        let known = [(&self.seen, cluster), (&self.buried, cluster), (&self.buried, own)]
+            .map(|(states, of)| states.get(&(of, sent.key.clone())));
         let is_known = |dot: &Dot| known.iter().flatten().any(|state| state.knows(*dot));
         let missing = own_dots(sent, request).map(|(dot, _)| dot).find(|dot| !is_known(dot));
         if let Some(dot) = missing {

@@ -24,6 +24,7 @@ use super::oracle::{Oracle, Site};
 use super::wan::{Crossing, Wan};
 use crate::facts::{layout_in, state_of};
 use crate::invariants::Invariant;
+use crate::invariants::watches::Shown;
 use crate::run::Options;
 use crate::trace::{self, Trace};
 use crate::world::disk::Write;
@@ -418,8 +419,13 @@ impl World {
                     self.oracle.replied(token, &outcome);
                     self.answers.push((token, Answer::Reply(outcome)));
                 }
-                Effect::Watched { token, outcome } => self.answers.push((token, Answer::Watched(outcome))),
+                Effect::Watched { token, outcome } => {
+                    let shown = || outcome.as_ref().map(|it| (it.is_changed, Shown::of(&it.reply)));
+                    self.note(|| format!("watcher {token} hears n{node}: {:?}", shown()));
+                    self.answers.push((token, Answer::Watched(outcome)));
+                }
                 Effect::AdminReply { token, reply: AdminReply::Delivered(outcome) } => {
+                    self.note(|| format!("the wait {token} ends at n{node}: {outcome:?}"));
                     self.answers.push((token, Answer::Delivered(outcome)));
                 }
                 Effect::AdminReply { reply, .. } => self.note(|| format!("an operator hears n{node}: {reply:?}")),
