@@ -195,10 +195,11 @@ groups:
     annotations:
       summary: "The region {{ $labels.region }} answers {{ $labels.namespace }}/{{ $labels.service }}, but nothing is exchanged; the condition Shared says why"
       runbook_url: docs/troubleshooting.md#regionrefused
+  # A link that comes and goes never fires DriftkvRegionUnreachable, so one answer in ten minutes is enough here.
   - alert: DriftkvRegionLags
     expr: >-
       max by (namespace, service, region) (driftkv_region_lag_seconds) > 60
-      and max by (namespace, service, region) (driftkv_region_reachable) == 1
+      and max by (namespace, service, region) (max_over_time(driftkv_region_reachable[10m])) == 1
     for: 10m
     labels: {severity: warning}
     annotations:
