@@ -1,8 +1,11 @@
 //! Makes the regions in the layout those of the manifest, while the nodes of `up` serve.
 //!
-//! Invariant: a region that still answers is given up only after both backlogs have drained.
+//! Invariant: a region that still answers is given up only after both backlogs have drained. If it falls silent
+//! meanwhile, a restart of `up` does not make it count as lost sooner.
 //! Not here: several regions in one `up` (`several`), and their tokens (`secured`).
 
+use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,6 +13,7 @@ use driftkv_admin::regions::{self, Arrival, Declaration, GiveUp, State};
 use driftkv_admin::view::View;
 use driftkv_operator::spec::RegionSpec;
 use driftkv_proto::v1::{EditLayoutRequest, Layout, Region};
+use driftkv_user_io::file;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::plan::Plan;
@@ -23,6 +27,10 @@ use crate::style::{self, hex};
 const PAUSE: Duration = Duration::from_secs(1);
 /// The nodes may need so long to reach each other after their start, which is not worth a line.
 const QUIET: Duration = Duration::from_secs(2);
+/// How long a manifest without `region` waits for the layout. It is less than `up` waits for an order.
+const LOOK_MAX: Duration = Duration::from_secs(4);
+/// The file in the data directory with the cluster ids of the regions that were alive during their drains.
+const DRAINING: &str = "draining";
 
 /// What is left of an order after one turn.
 enum Turn {
@@ -36,16 +44,36 @@ enum Turn {
 struct Drains {
     began: Instant,
     each: Vec<(RegionSpec, Arrival)>,
+    file: PathBuf,
+    /// What that file holds.
+    noted: String,
 }
 
 /// Orders the regions of the manifest, and tries again until that is done. Returns what it has left out, in lines.
-/// A manifest without `region` asks no node.
 pub async fn order(plan: &Plan) -> String {
-    let Some(declared) = plan.spec.declaration() else { return String::new() };
-    let (mut drains, mut ticker) = (Drains::new(plan), Ticker::default());
+    let mut drains = Drains::new(plan);
+    let remarks = match plan.spec.declaration() {
+        Some(declared) => take_turns(plan, &declared, &mut drains).await,
+        None => look_for_locks(plan).await,
+    };
+    drains.note(String::new());
+    style::lines(&remarks)
+}
+
+/// A manifest without `region` orders nothing. But it may be from before the bucket of a Redis database was shared.
+async fn look_for_locks(plan: &Plan) -> String {
+    if plan.spec.databases().is_empty() {
+        return String::new();
+    }
+    let Ok(Ok(view)) = timeout(LOOK_MAX, View::look(&plan.admin_endpoints())).await else { return String::new() };
+    warn_of_locks(plan, &view.layout, &[])
+}
+
+async fn take_turns(plan: &Plan, declared: &Declaration, drains: &mut Drains) -> String {
+    let mut ticker = Ticker::default();
     loop {
-        let (line, pause) = match turn(plan, &declared, &mut drains).await {
-            Ok(Turn::Done(remarks)) => return style::lines(&remarks),
+        let (line, pause) = match turn(plan, declared, drains).await {
+            Ok(Turn::Done(remarks)) => return remarks,
             Ok(Turn::Wait(line)) => (line, POLL),
             Err(failure) if failure.exit == Exit::Conflict => ("the layout is changing".to_owned(), POLL),
             Err(failure) => (failure.message, PAUSE),
@@ -192,8 +220,24 @@ fn without_gone(plan: &Plan, declared: &Declaration, layout: &Layout) -> (Declar
 
 impl Drains {
     fn new(plan: &Plan) -> Drains {
-        let leaving = plan.spec.regions.iter().filter(|entry| entry.gone.is_some());
-        Drains { began: Instant::now(), each: leaving.map(|it| (it.clone(), Arrival::new(&it.name))).collect() }
+        let file = plan.data().join(DRAINING);
+        let noted = fs::read_to_string(&file).unwrap_or_default();
+        let drain = |entry: &RegionSpec| {
+            let (id, mut arrival) = (entry.gone.as_ref()?, Arrival::new(&entry.name));
+            if noted.lines().any(|line| line == id) {
+                arrival.presume_alive(Duration::ZERO);
+            }
+            Some((entry.clone(), arrival))
+        };
+        Drains { began: Instant::now(), each: plan.spec.regions.iter().filter_map(drain).collect(), file, noted }
+    }
+
+    /// Keeps these lines for the next start. A full disk must not stop a drain, so the next call tries again.
+    fn note(&mut self, ids: String) {
+        let write = || if ids.is_empty() { fs::remove_file(&self.file) } else { file::replace(&self.file, &ids) };
+        if ids != self.noted && write().is_ok() {
+            self.noted = ids;
+        }
     }
 
     /// The cluster ids to give up now.
@@ -214,6 +258,8 @@ impl Drains {
                 }
             }
         }
+        let alive = self.each.iter().filter(|(_, arrival)| arrival.was_alive());
+        self.note(alive.filter_map(|(entry, _)| Some(format!("{}\n", entry.gone.as_ref()?))).collect());
         if waiting.is_empty() { Ok(ids) } else { Err(waiting.join("; ")) }
     }
 }

@@ -84,6 +84,11 @@ impl Arrival {
         self.heard_at = self.heard_at.max(Some(at));
     }
 
+    /// Whether the region has counted as alive during the wait. A caller that starts anew must presume that again.
+    pub fn was_alive(&self) -> bool {
+        self.heard_at.is_some()
+    }
+
     /// Takes one look at the `members`, which were asked at `asked_at` and had all answered at `answered_at`. It takes
     /// at least two looks until all has arrived.
     ///

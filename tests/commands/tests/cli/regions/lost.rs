@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use driftkv_harness::command::{Outcome, Up, copy, driftkv, free_base_port};
+use driftkv_harness::command::{Outcome, Up, copy, driftkv, free_base_port, wait_for};
 
 use super::{address, at, cluster, cluster_id, cut, get, linked, put, restart_with, say, sharing, wait_until};
 
@@ -79,6 +79,27 @@ fn a_manifest_gives_a_region_up_and_last_months_manifest_does_not_undo_that() {
     assert_eq!(wait_until(&eu, "current")["clusterId"], cluster_id(&new));
     put(&eu, "bob", "milk", Some("us"));
     assert_eq!([get(&new, "bob"), get(&us, "bob")], [Some("milk".to_owned()), None]);
+}
+
+#[test]
+fn a_region_that_falls_silent_in_its_drain_is_not_lost_by_a_restart_of_up() {
+    let (eu, us) = linked(1);
+    let (id, port) = (cluster_id(&us), us.base_port);
+    // It answers, but cannot send, so its drain does not end.
+    say(&us, &format!("region add eu 127.0.0.1:{}", free_base_port())).ended(0);
+    wait_until(&us, "unreachable");
+    put(&us, "ada", "tea", None);
+    let eu = restart_with(eu, &sharing("eu", "us", &format!("{}, gone: '{id}'", at(&us))));
+    let noted = eu.directory.path().join(".driftkv/draining");
+    wait_for("a sign of life", || fs::read(&noted).map_err(|error| error.to_string()));
+    let (_, _, disks) = us.stop();
+
+    let eu = eu.restart(|_| {});
+    eu.wait_for_line("counts as lost after ten minutes");
+    let us = Up::start_in(disks, port);
+    say(&us, &format!("region add eu {}", address(&eu))).ended(0);
+    eu.wait_for_line(&format!("cluster {id}, is given up"));
+    assert_eq!((get(&eu, "ada").as_deref(), noted.exists()), (Some("tea"), false));
 }
 
 #[test]

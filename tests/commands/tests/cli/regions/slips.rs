@@ -68,7 +68,9 @@ fn a_manifest_takes_back_an_offer_and_is_warned_of_locks_in_a_bucket_that_is_sti
     assert!(!say(&eu, "region status").ended(0).text().contains("private"));
 
     let locks = "  redis: {databases: [{number: 0, bucket: carts, allow: [Conditions]}]}\n";
-    restart_with(eu, &manifest(1, &format!("  region: eu\n{locks}"))).wait_for_line("stays shared until");
+    let eu = restart_with(eu, &manifest(1, &format!("  region: eu\n{locks}")));
+    eu.wait_for_line("stays shared until");
+    restart_with(eu, &manifest(1, locks)).wait_for_line("stays shared until");
 }
 
 #[test]
