@@ -1,6 +1,7 @@
 //! `MULTI`, `EXEC` and `WATCH`. A block becomes one transaction for each of its keys.
 //!
-//! Invariant: a block of which one command was refused runs none.
+//! Invariant: a block runs no command if one of them was refused, or the `WATCH` before it. Redis refuses no `WATCH`,
+//! so applications do not look at its reply.
 
 use std::time::Instant;
 
@@ -20,9 +21,17 @@ pub(super) struct Block {
     is_spoilt: bool,
 }
 
+/// What `WATCH` has left for the next block.
+#[derive(Debug, Default)]
+pub(super) struct Watch {
+    key: Option<Watched>,
+    /// The error of a `WATCH` that has failed.
+    refusal: Option<Frame>,
+}
+
 /// The one key that `WATCH` has named, and the version that it had.
 #[derive(Debug)]
-pub(super) struct Watched {
+struct Watched {
     database: u32,
     key: Bytes,
     version: u128,
@@ -73,7 +82,7 @@ impl Session {
 
     pub(super) fn discard_block(&mut self) -> Result<Frame, Frame> {
         self.block.take().ok_or_else(|| Frame::error("DISCARD without MULTI"))?;
-        self.watched = None;
+        self.watch = Watch::default();
         Ok(Frame::OK)
     }
 
@@ -81,7 +90,7 @@ impl Session {
     /// to a connection.
     pub(super) async fn execute_block(&mut self, has_arguments: bool) -> Result<Frame, Frame> {
         if has_arguments {
-            (self.block, self.watched) = (None, None);
+            (self.block, self.watch) = Default::default();
             return Err(abort("of: wrong number of arguments for 'exec' command"));
         }
         let name = self.name.clone();
@@ -94,9 +103,12 @@ impl Session {
 
     async fn run_block(&mut self) -> Result<Frame, Frame> {
         let block = self.block.take().ok_or_else(|| Frame::error("EXEC without MULTI"))?;
-        let (watched, mut batch, mut bytes) = (self.watched.take(), Batch::default(), 0);
+        let (watch, mut batch, mut bytes) = (std::mem::take(&mut self.watch), Batch::default(), 0);
         if block.is_spoilt {
             return Err(abort("of previous errors"));
+        }
+        if let Some(Frame::Error(error)) = watch.refusal {
+            return Err(abort(&format!("its WATCH has failed: {}", reason(&error))));
         }
         for words in block.commands {
             let call = self.resolve(words).await.unwrap_or_else(Call::fixed);
@@ -107,7 +119,7 @@ impl Session {
             }
             batch.add_to_block(call);
         }
-        if let Some(Watched { database, key, version, missing_since }) = watched {
+        if let Some(Watched { database, key, version, missing_since }) = watch.key {
             // A key that has come and gone may have been reaped by now, and would look untouched.
             if missing_since.is_some_and(|since| since.elapsed() >= self.api.reap_after) {
                 return Ok(Frame::NilArray);
@@ -122,30 +134,41 @@ impl Session {
             (batch.replaces_what_it_reads(), Allowance::Conditions, "a transaction that reads a key and then sets it"),
         ] {
             if is_needed && let Err(Frame::Error(why)) = self.require(allowance, what) {
-                return Err(abort(&String::from_utf8_lossy(why.strip_prefix(b"ERR ").unwrap_or(&why))));
+                return Err(abort(&reason(&why)));
             }
         }
         Ok(batch.run_block(self.store().ok()).await)
     }
 
     pub(super) async fn watch(&mut self, keys: &[Bytes]) -> Result<Frame, Frame> {
+        self.watch_key(keys).await.inspect_err(|error| self.watch.refusal = Some(error.clone()))
+    }
+
+    async fn watch_key(&mut self, keys: &[Bytes]) -> Result<Frame, Frame> {
         if self.api.kv.cluster.mode == Mode::Leaderless {
             return Err(Frame::error("WATCH needs a cluster with a leader (spec.mode: Leader), and this one has none"));
         }
         for key in keys {
             self.check_key(key)?;
             let is_same = |watched: &Watched| (watched.database, &watched.key) == (self.database, key);
-            if keys.first() != Some(key) || !self.watched.as_ref().is_none_or(is_same) {
+            if keys.first() != Some(key) || !self.watch.key.as_ref().is_none_or(is_same) {
                 return Err(Frame::error("WATCH of several keys is beyond the limit of driftkv, which is one key"));
             }
         }
-        if let Some(key) = keys.first().filter(|_| self.watched.is_none()) {
+        if let Some(key) = keys.first().filter(|_| self.watch.key.is_none()) {
             let (began, read) = (Instant::now(), self.store()?.read(key).await?);
             let (version, missing_since) = (read.version, read.value.is_none().then_some(began));
-            self.watched = Some(Watched { database: self.database, key: key.clone(), version, missing_since });
+            // A client that has seen a refusal begins anew without `UNWATCH`.
+            let key = Some(Watched { database: self.database, key: key.clone(), version, missing_since });
+            self.watch = Watch { key, refusal: None };
         }
         Ok(Frame::OK)
     }
+}
+
+/// An error without the word `ERR`.
+fn reason(error: &[u8]) -> String {
+    String::from_utf8_lossy(error.strip_prefix(b"ERR ").unwrap_or(error)).into_owned()
 }
 
 fn abort(why: &str) -> Frame {

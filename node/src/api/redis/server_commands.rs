@@ -4,8 +4,10 @@
 //! Invariant: nothing is answered with `OK` that promises what never comes, such as `CONFIG SET` or `CLIENT TRACKING`.
 
 use bytes::Bytes;
+use driftkv_config::redis::NUMBER_MAX;
 use driftkv_core::redis::{Allowance, COMMANDS, Command, Frame, Pattern, integer};
 
+use super::block::Watch;
 use super::session::{Session, quoted};
 use super::writer::Protocol;
 use crate::config::unix_ms;
@@ -39,7 +41,7 @@ pub static SERVER_COMMANDS: &[ServerCommand] = &[
     command("MULTI", 1, None, "several keys need ManyKeys"),
     command("EXEC", 1, None, ""),
     command("DISCARD", 1, None, ""),
-    command("WATCH", -2, None, "one key, and only with a leader"),
+    command("WATCH", -2, None, "one key, and only with a leader; if it fails, so does EXEC"),
     command("UNWATCH", 1, None, ""),
     command("SCAN", -2, None, "a page may have more keys than COUNT"),
     command("KEYS", 2, None, "fails beyond 100,000 keys"),
@@ -51,7 +53,7 @@ pub static SERVER_COMMANDS: &[ServerCommand] = &[
     command("ECHO", 2, None, ""),
     command("HELLO", -1, None, ""),
     command("AUTH", -2, None, "the password is a token"),
-    command("SELECT", 2, None, "the declared numbers"),
+    command("SELECT", 2, None, "after a number that is not declared, commands for keys fail"),
     command("QUIT", -1, None, ""),
     command("TIME", 1, None, ""),
     command("INFO", -1, None, "no statistics"),
@@ -161,7 +163,7 @@ impl Session {
             ("DISCARD", _) => self.discard_block(),
             ("WATCH", _) => self.watch(words).await,
             ("UNWATCH", _) => {
-                self.watched = None;
+                self.watch = Watch::default();
                 Ok(Frame::OK)
             }
             ("SCAN", [cursor, options @ ..]) => self.store()?.scan(cursor, options).await,
@@ -254,11 +256,12 @@ impl Session {
         Ok(Frame::Map(fields.into_iter().flat_map(|(name, value)| [text(name), value]).collect()))
     }
 
+    /// Some clients ignore the error. So a number that could be declared is chosen all the same, and their commands fail
+    /// instead of reaching the keys of another database.
     fn select(&mut self, number: &[u8]) -> Result<Frame, Frame> {
         let number = integer(number).and_then(|number| u32::try_from(number).ok());
-        self.database =
-            number.filter(|number| self.api.databases.get(*number).is_some()).ok_or_else(|| self.no_database())?;
-        Ok(Frame::OK)
+        self.database = number.filter(|number| *number <= NUMBER_MAX).ok_or_else(|| self.no_database())?;
+        self.selected().map(|_| Frame::OK)
     }
 
     fn info(&self, wanted: &[Bytes]) -> Frame {

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use driftkv_core::redis::{Allowance, Call, Combine, Command, Database, Frame, Script, Step, integer};
 
-use super::block::{Block, Watched};
+use super::block::{Block, Watch};
 use super::parser::Limits;
 use super::server_commands::ServerCommand;
 use super::store::{CALL, Store};
@@ -31,17 +31,18 @@ pub(super) struct Session {
     pub(super) id: u64,
     pub(super) name: Option<Bytes>,
     pub(super) protocol: Protocol,
+    /// It may be one that is not declared.
     pub(super) database: u32,
     pub(super) block: Option<Block>,
-    pub(super) watched: Option<Watched>,
+    pub(super) watch: Watch,
     pub(super) has_quit: bool,
 }
 
 impl Session {
     pub(super) fn new(api: Arc<RedisApi>, info: ConnectInfo) -> Session {
         let (id, pass) = (api.last_client_id.fetch_add(1, Ordering::Relaxed) + 1, api.identity.security.is_none());
-        let (pass, protocol) = (pass.then(AuthContext::default), Protocol::Resp2);
-        Session { api, info, pass, id, name: None, protocol, database: 0, block: None, watched: None, has_quit: false }
+        let (pass, protocol, watch) = (pass.then(AuthContext::default), Protocol::Resp2, Watch::default());
+        Session { api, info, pass, id, name: None, protocol, database: 0, block: None, watch, has_quit: false }
     }
 
     /// How large the next request may be.
@@ -79,6 +80,7 @@ impl Session {
         let reply = match (checked, &mut self.block) {
             (Err(error), block) => {
                 block.iter_mut().for_each(Block::spoil);
+                self.has_quit |= turns_replies_off(&words);
                 Err(error)
             }
             (Ok(command), Some(block)) if command.is_none_or(|command| !command.ends_queueing()) => {
@@ -275,6 +277,12 @@ impl Session {
         self.pass = Some(pass);
         Ok(())
     }
+}
+
+/// Such a client does not wait for the refusal, and would take each later reply for that of another command.
+fn turns_replies_off(words: &[Bytes]) -> bool {
+    let is = |word: &Bytes, name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+    matches!(words, [name, what, mode] if is(name, "CLIENT") && is(what, "REPLY") && (is(mode, "OFF") || is(mode, "SKIP")))
 }
 
 fn no_auth(why: &str) -> Frame {

@@ -3,6 +3,7 @@
 
 mod protocol;
 mod races;
+mod refusals;
 mod rename;
 mod storage;
 

@@ -1,0 +1,48 @@
+//! Libraries do not look for errors that Redis never gives. Going on after one of these must do no harm.
+
+use driftkv_harness::cluster::Shape;
+
+use super::{connect, expect, start};
+
+const ABORTED: &str = "EXECABORT Transaction discarded because its WATCH has failed: WATCH *";
+
+#[tokio::test]
+async fn a_block_does_not_run_unguarded_after_its_watch_was_refused() {
+    let cluster = start(Shape::of(3)).await;
+    let mut connection = connect(&cluster, 0).await;
+    expect(&mut connection, &[("WATCH n", "ERR*"), ("MULTI", "OK"), ("INCR n", "QUEUED"), ("EXEC", ABORTED)]).await;
+    expect(&mut connection, &[("MULTI", "OK"), ("INCR n", "QUEUED"), ("EXEC", "[1]")]).await;
+    expect(&mut connection, &[("WATCH n", "ERR*"), ("UNWATCH", "OK"), ("MULTI", "OK"), ("EXEC", "[]")]).await;
+}
+
+#[tokio::test]
+async fn a_refused_second_key_aborts_the_block_and_a_new_watch_begins_anew() {
+    let cluster = start(Shape::led(3)).await;
+    let mut connection = connect(&cluster, 0).await;
+    expect(&mut connection, &[("WATCH n", "OK"), ("WATCH m", "ERR*"), ("WATCH n", "OK")]).await;
+    expect(&mut connection, &[("MULTI", "OK"), ("INCR n", "QUEUED"), ("EXEC", ABORTED)]).await;
+    expect(&mut connection, &[("WATCH n m", "ERR*"), ("WATCH n", "OK")]).await;
+    expect(&mut connection, &[("MULTI", "OK"), ("INCR n", "QUEUED"), ("EXEC", "[1]")]).await;
+}
+
+#[tokio::test]
+async fn commands_for_an_undeclared_database_do_not_reach_another() {
+    let cluster = start(Shape::of(3)).await;
+    let mut connection = connect(&cluster, 0).await;
+    expect(&mut connection, &[("SET k v", "OK")]).await;
+    let lines = ["SELECT 2", "GET k", "DEL k", "SCAN 0", "RENAME k l", "EVAL return(1) 1 k", "FLUSHDB", "FLUSHALL"];
+    expect(&mut connection, &lines.map(|line| (line, "ERR DB index is out of range*"))).await;
+    expect(&mut connection, &[("PING", "PONG"), ("SELECT 0", "OK"), ("SELECT -1", "ERR*"), ("GET k", "v")]).await;
+}
+
+#[tokio::test]
+async fn a_client_that_turns_replies_off_gets_none_that_it_could_mistake() {
+    let cluster = start(Shape::of(3)).await;
+    for mode in ["OFF", "skip"] {
+        let mut connection = connect(&cluster, 0).await;
+        connection.send(format!("CLIENT REPLY {mode}\r\nSET k v\r\nGET k\r\n").as_bytes()).await.unwrap();
+        assert!(connection.receive().await.unwrap().to_string().starts_with("ERR unknown subcommand 'REPLY'"));
+        assert!(connection.receive().await.is_err(), "{mode}");
+    }
+    expect(&mut connect(&cluster, 0).await, &[("CLIENT REPLY ON", "ERR*"), ("GET k", "nil")]).await;
+}
