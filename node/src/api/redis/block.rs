@@ -75,6 +75,11 @@ impl Block {
 }
 
 impl Session {
+    /// Whether a `WATCH` or a `MULTI` waits for its `EXEC`.
+    pub(super) fn is_in_transaction(&self) -> bool {
+        self.block.is_some() || self.watch.key.is_some()
+    }
+
     pub(super) fn begin_block(&mut self) -> Result<Frame, Frame> {
         self.block = Some(Block::default());
         Ok(Frame::OK)

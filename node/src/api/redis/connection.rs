@@ -28,6 +28,9 @@ const PIECE_BYTES: usize = 64 << 10;
 const BACKLOG_REQUESTS: usize = 10;
 const BACKLOG_STEP_BYTES: usize = 256 << 10;
 const OVERRUN: &str = "this pipeline is beyond the limit of driftkv; the rest of it has not run, so send smaller ones";
+/// How long a stop waits for the `EXEC` of an open transaction. Some clients would send the rest of it on a new
+/// connection, where it runs without its beginning.
+const TRANSACTION_GRACE: Duration = Duration::from_secs(3);
 /// How long a closed connection is still read. With unread bytes it would be reset, and could lose its last replies.
 const LINGER: Duration = Duration::from_millis(300);
 
@@ -58,15 +61,22 @@ pub(super) async fn serve(api: Arc<RedisApi>, stream: Connection, stop: watch::R
 impl Served {
     async fn run(&mut self, mut stop: watch::Receiver<bool>) -> io::Result<()> {
         let (mut parser, mut unread, mut held) = (Parser::default(), None, 0);
+        let mut stop_for_grace = stop.clone();
         let mut stopped = std::pin::pin!(is_set(&mut stop));
+        let mut overdue = std::pin::pin!(async {
+            is_set(&mut stop_for_grace).await;
+            tokio::time::sleep(TRANSACTION_GRACE).await;
+        });
         loop {
             if self.input.is_empty() && self.input.capacity() > PIECE_BYTES {
                 self.input = BytesMut::new();
             }
             self.input.reserve(READ_BYTES);
+            let is_in_transaction = self.session.is_in_transaction();
             let received = tokio::select! {
                 biased;
-                () = &mut stopped => return Ok(()),
+                () = &mut stopped, if !is_in_transaction => return Ok(()),
+                () = &mut overdue, if is_in_transaction => return Ok(()),
                 count = self.reader.read_buf(&mut self.input) => count?,
             };
             if received == 0 || !self.answer_all(&mut parser).await? {

@@ -5,6 +5,7 @@ mod protocol;
 mod races;
 mod refusals;
 mod rename;
+mod stop;
 mod storage;
 
 use driftkv_harness::cluster::{Cluster, Shape};
