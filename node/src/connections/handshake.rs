@@ -3,6 +3,7 @@
 //! head of the first request earns the place.
 //!
 //! Invariants: the first byte tells TLS from clear text. Handshake and preface together take at most 10 seconds.
+//! Where Redis clients need no TLS, that time begins with their first byte.
 //! A peer's connection ends 10 seconds after the node has ceased to trust it.
 
 use std::io;
@@ -57,9 +58,16 @@ impl Handshaker {
     /// earned its place or is closed. `evicted` completes when its place is needed.
     pub(super) async fn hand_over(self, newcomer: Newcomer, mut evicted: oneshot::Receiver<()>) {
         let Newcomer { stream, address, permit } = newcomer;
+        let handshake = async {
+            // In clear text, a Redis client may say nothing until its first command.
+            if self.port == PortKind::Redis && self.security.as_ref().is_some_and(|it| !it.is_required()) {
+                drop(stream.peek(&mut [0]).await);
+            }
+            timeout(SILENCE_MAX, self.handshake(stream, address)).await
+        };
         let outcome = tokio::select! {
             biased;
-            outcome = timeout(SILENCE_MAX, self.handshake(stream, address)) => outcome,
+            outcome = handshake => outcome,
             _ = &mut evicted => return,
         };
         let Ok(Ok((stream, is_http2))) = outcome else { return };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use driftkv_harness::cluster::Cluster;
 use driftkv_harness::cluster::keyring::Keyring;
 use driftkv_harness::resp::Connection;
-use driftkv_operator::spec::SecurityMode::Required;
+use driftkv_operator::spec::SecurityMode::{Optional, Required};
 use driftkv_operator::spec::{SecuritySpec, UserSpec};
 use driftkv_proto::security::tls;
 use rustls::ClientConfig;
@@ -56,6 +56,18 @@ async fn each_command_needs_tls_a_valid_token_and_the_right_to_its_bucket() {
     keyring.settle(&cluster).await;
     expect(&[("GET k", "NOAUTH"), ("PING", "NOAUTH")]).await;
     assert!(!cluster.nodes[0].log().contains(&token));
+}
+
+#[tokio::test]
+async fn a_connection_that_needs_no_tls_may_wait_long_for_its_first_command() {
+    let shape = one_node().with_redis(&["0,bucket=carts,allow=none"]);
+    let cluster = Cluster::start(Keyring::new(spec(Optional)).secure(shape)).await;
+    let mut early = Connection::open(&cluster.redis_address(0)).await;
+    // This one has begun a handshake later, so its end shows that the time for one has passed.
+    let mut stalled = Connection::open(&cluster.redis_address(0)).await;
+    stalled.send(&[22]).await.unwrap();
+    assert!(stalled.receive().await.is_err());
+    assert_eq!(early.call(&["PING"]).await.to_string(), "PONG");
 }
 
 #[tokio::test]
