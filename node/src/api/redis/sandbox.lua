@@ -28,13 +28,13 @@ local function read_only(_, name)
   exceed("the scripts of driftkv cannot set the global '" .. tostring(name) .. "'; declare it as local", 2)
 end
 
-local function refuse()
-  exceed("this function is beyond the limit of driftkv", 2)
+local function refused(name)
+  return function() exceed(name .. " is beyond the limit of driftkv", 2) end
 end
 
 -- Strings find their methods in this very table.
 for _, name in ipairs({ "dump", "find", "gfind", "gmatch", "gsub", "match" }) do
-  string[name] = refuse
+  string[name] = refused("string." .. name)
 end
 function string.rep(text, count)
   return text == "" and "" or rep(text, count)
@@ -45,9 +45,9 @@ local redis = {
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
   REDIS_VERSION = "7.2.0", REDIS_VERSION_NUM = 0x070200,
   log = function() end,
-  acl_check_cmd = refuse,
-  set_repl = refuse,
-  setresp = function(version) if version ~= 2 then refuse() end end,
+  acl_check_cmd = refused("redis.acl_check_cmd"),
+  set_repl = refused("redis.set_repl"),
+  setresp = function(version) if version ~= 2 then exceed("RESP3 in a script is beyond the limit of driftkv", 2) end end,
   replicate_commands = function() return true end,
   sha1hex = function(text) return sha1hex(text) end,
   status_reply = function(text) return { ok = text .. "" } end,
@@ -63,7 +63,7 @@ local redis = {
   end,
 }
 
-math.randomseed = refuse
+math.randomseed = refused("math.randomseed")
 local world = {
   redis = redis, server = redis, string = string, math = math,
   assert = assert, error = error, ipairs = ipairs, next = next, pairs = pairs, rawequal = rawequal, rawget = rawget,
@@ -71,11 +71,11 @@ local world = {
   unpack = function(list, first, last) return unpack(list, small(first or 1), small(last or #list)) end,
   table = {
     concat = table.concat,
-    foreach = refuse,
-    foreachi = refuse,
+    foreach = refused("table.foreach"),
+    foreachi = refused("table.foreachi"),
     getn = table.getn,
-    maxn = refuse,
-    sort = refuse,
+    maxn = refused("table.maxn"),
+    sort = refused("table.sort"),
     insert = function(list, ...)
       small(#list)
       if select("#", ...) > 1 then small((...)) end

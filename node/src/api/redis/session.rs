@@ -249,7 +249,10 @@ impl Session {
         let wrong = |why: &str| Frame::Error(format!("WRONGPASS {why}").into());
         match (&self.api.identity.security, name, named) {
             (Some(_), ..) => self.identify(named, Some(token), wrong),
-            (None, None, _) => Err(Frame::error("this cluster is not secured, so it has no password; leave it out")),
+            // Some clients go on without their password if the error has these words of Redis.
+            (None, None, _) => Err(Frame::error(
+                "AUTH called without any password configured for the default user: this cluster is not secured, so leave it out",
+            )),
             (None, _, Some(_)) => Err(wrong("this cluster is not secured, so it has no users; leave the name out")),
             (None, _, None) => Ok(()),
         }

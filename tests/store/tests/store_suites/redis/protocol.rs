@@ -28,6 +28,7 @@ async fn a_refusal_names_its_setting_and_shows_in_log_metrics_and_status() {
         ("LPUSH n 1", "ERR unknown command 'LPUSH'*"),
         ("CONFIG SET notify-keyspace-events Egx", "ERR*"),
         ("CLIENT TRACKING on", "ERR*"),
+        ("AUTH old", "ERR AUTH called without any password configured for the default user*"),
         ("EXISTS n m", "0"),
     ];
     expect(&mut connection, &lines).await;
@@ -121,6 +122,7 @@ async fn a_script_is_found_at_every_node_and_writes_nothing_beyond_its_budget() 
         ("redis.call('DEL', KEYS[1]) while true do end", "ERR not applied: the script is beyond the limit"),
         ("return redis.call('SET', 'other', 1)", "only the one key"),
         ("return redis.call('FLUSHALL')", "unknown command"),
+        ("local at = ('a'):find('a')", "user_script:1: string.find is beyond the limit"),
     ] {
         let reply = first.call(&["EVAL", script, "1", "n"]).await.to_string();
         assert!(reply.contains(wanted), "{script}: {reply}");
