@@ -167,6 +167,23 @@ fn a_watch_outlasts_a_short_cut_but_never_guesses_that_nothing_has_changed() {
 }
 
 #[test]
+fn a_key_does_not_look_deleted_because_only_fallbacks_answer() {
+    let mut net = five();
+    let (owners, others) = net.owners();
+    net.replace(owners[0], "kept", None);
+    let since = net.bookmark(others[0]);
+    owners.iter().for_each(|owner| net.cut(*owner));
+    net.watch(others[0], 1, &since, 3_000);
+    net.pass(8_000);
+    let outcome = net.watched.remove(&1).unwrap();
+    assert!(matches!(outcome, Err(Failure::QuorumNotReached { needed: 2, primaries: 0, .. })), "{outcome:?}");
+    net.watch(others[0], 2, &since, 60_000);
+    net.replace(others[1], "on this side", None);
+    net.pass(6_000);
+    assert_eq!(net.answer(2).1, [value("on this side")]);
+}
+
+#[test]
 fn an_expiry_is_reported_at_once_although_the_bookmark_names_a_writer_that_is_gone() {
     let mut net = five();
     net.replace(0, "brief", Some(1_000));

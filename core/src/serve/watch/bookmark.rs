@@ -9,6 +9,9 @@
 //! reaped, and the two look alike. Answering at once would show old values, and never answering would hide the delete.
 //! So such a read answers only when the time is up, unless it shows just the expiry that was due. Under a leader,
 //! contexts have no order, and only the hash counts.
+//!
+//! Fallbacks hold nothing of most keys, so a read that needed them is often behind, and shows no delete by that. If it
+//! is the last one, the watch fails, and its client goes on with the same bookmark.
 
 use std::sync::Arc;
 
@@ -22,7 +25,7 @@ use crate::data::causality::{Context, Payload};
 use crate::data::map::{Content, Entry};
 use crate::serve::lead;
 use crate::shared::Shared;
-use crate::shared::effect::{Reply, Watched};
+use crate::shared::effect::{Achieved, Failure, Get, Reply, Watched};
 
 const VERSION: u8 = 3;
 /// Where the context token begins in a bookmark.
@@ -56,6 +59,8 @@ pub(super) struct Seen {
     expired_from: Option<u64>,
     context: Context,
     has_expired: bool,
+    /// How the read would have failed without its fallbacks, if it needed any.
+    shortfall: Option<Failure>,
     bookmark: Bytes,
     reply: Arc<Reply>,
 }
@@ -101,7 +106,7 @@ impl Since {
     }
 
     /// The answer if `seen` ends the watch. `is_last`: that read began when the time was up.
-    pub(super) fn answer(&self, seen: &Seen, is_last: bool) -> Option<Watched> {
+    pub(super) fn answer(&self, seen: &Seen, is_last: bool) -> Option<Result<Watched, Failure>> {
         let (differs, is_behind) = match self {
             Since::Nothing => (true, false),
             Since::Bookmark { hash, context } => {
@@ -113,17 +118,16 @@ impl Since {
         };
         let is_time_up = is_last && !planted(Bug::BehindNeverAnswers);
         let is_changed = differs && (!is_behind || is_time_up || planted(Bug::BehindAnswersAtOnce));
-        (is_changed || is_last).then(|| Watched {
-            reply: Arc::clone(&seen.reply),
-            is_changed,
-            bookmark: seen.bookmark.clone(),
+        (is_changed || is_last).then(|| match &seen.shortfall {
+            Some(failure) if is_changed && is_behind => Err(failure.clone()),
+            _ => Ok(Watched { reply: Arc::clone(&seen.reply), is_changed, bookmark: seen.bookmark.clone() }),
         })
     }
 }
 
 impl Seen {
     /// `expected`: the next expiry, as the read before has seen it.
-    pub(super) fn new(shared: &Shared, key: &Key, reply: Reply, found: Found, expected: Option<Expiry>) -> Seen {
+    pub(super) fn new(shared: &Shared, get: &Get, reply: Reply, found: Found, expected: Option<Expiry>) -> Seen {
         let (items, Found { context, has_expired, expires_ms }) = (items(&reply), found);
         let sum = |is_counted: &dyn Fn(&Item) -> bool| {
             items.iter().filter(|item| is_counted(item)).fold(0, |sum: u64, item| sum.wrapping_add(item.hash))
@@ -132,15 +136,17 @@ impl Seen {
         let expiry = first_ms.map(|at_ms| Expiry { at_ms, before: hash, after: sum(&|it| it.expires_ms != first_ms) });
         let expired_from = expected.filter(|it| it.after == hash && it.at_ms <= shared.wall_ms()).map(|it| it.before);
         let kept = if context.0.len() > WRITERS_MAX { &Context::default() } else { &context };
+        let token = kept.to_token(shared.cluster_id(), &get.key);
         Seen {
             hash,
             expiry,
             expires_ms: first_ms.into_iter().chain(expires_ms).min(),
             bytes: items.iter().map(|item| item.bytes).sum(),
             expired_from,
-            bookmark: [&[VERSION][..], &hash.to_be_bytes(), &kept.to_token(shared.cluster_id(), key)].concat().into(),
+            bookmark: [&[VERSION][..], &hash.to_be_bytes(), &token].concat().into(),
             context,
             has_expired,
+            shortfall: shortfall(shared, get, &reply),
             reply: Arc::new(reply),
         }
     }
@@ -148,6 +154,13 @@ impl Seen {
     fn is_behind(&self, known: &Context) -> bool {
         self.context != *known && self.context.0.iter().all(|(actor, top)| known.0.get(actor) >= Some(top))
     }
+}
+
+fn shortfall(shared: &Shared, get: &Get, reply: &Reply) -> Option<Failure> {
+    let &Achieved { primaries, fallbacks, is_strict, .. } = reply.achieved();
+    let needed = if get.r == 0 { shared.settings.cluster.read_quorum } else { get.r };
+    let failure = Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied: false };
+    (!is_strict && fallbacks > 0).then_some(failure)
 }
 
 /// One value or entry that a read shows. The hash of a read is the sum of theirs, so their order does not count.

@@ -120,7 +120,7 @@ impl Group {
 
     /// Returns the watches that this read ends.
     pub(super) fn on_read(&mut self, shared: &Shared, reply: Reply, found: Found, group_count: usize) -> Vec<Answer> {
-        let seen = Seen::new(shared, &self.get.key, reply, found, self.expiry);
+        let seen = Seen::new(shared, &self.get, reply, found, self.expiry);
         (self.expiry, self.bytes, self.failing_since) = (seen.expiry, Some(seen.bytes), None);
         let (read_count, read_at, mut answers) = (self.read_count, self.read_at, Vec::new());
         self.waiters.retain(|token, waiter| {
@@ -130,7 +130,7 @@ impl Group {
             }
             let answer = waiter.since.answer(&seen, read_at >= waiter.until);
             waiter.is_waiting = answer.is_none();
-            answers.extend(answer.map(|answer| (*token, Ok(answer))));
+            answers.extend(answer.map(|answer| (*token, answer)));
             waiter.is_waiting
         });
         self.shown = (!self.is_invalid).then_some(seen.hash);

@@ -1,5 +1,5 @@
 //! A watch reports a change exactly if it shows something else than the answer that gave its bookmark. It does not end
-//! early with a read that only lags behind that answer.
+//! early with a read that only lags behind that answer, and never reports such a read if it needed fallbacks.
 //! Source: docs/design.md, Watching.
 
 use bytes::Bytes;
@@ -50,6 +50,9 @@ pub fn check(key: &Key, last: Option<&Reply>, watched: &Watched, is_time_up: boo
         (false, false) => Some((Invariant::WatchersLearn, format!("it hides that {before:?} is now {after:?}"))),
         _ if !is_time_up && is_behind(key, last, now) && !may_have_expired(&before, &after) => {
             Some((Invariant::WatchesReportChanges, format!("the older {after:?} ends the wait after {before:?}")))
+        }
+        (true, _) if !now.achieved().is_strict && is_behind(key, last, now) && !may_have_expired(&before, &after) => {
+            Some((Invariant::WatchesReportChanges, format!("fallbacks show the older {after:?} after {before:?}")))
         }
         _ => None,
     }
