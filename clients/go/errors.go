@@ -211,6 +211,12 @@ func fromStatus(address string, err error, trailer metadata.MD, wasSent bool) *E
 		// The message was larger than the node reads, so it read nothing of it.
 		e.Code = ErrTooLarge
 	case codes.Unimplemented:
+		// Some proxies say 404 while they find no node. gRPC gives that the code of an unknown call.
+		if strings.Contains(failure.Message(), "HTTP status code received from server: 404") {
+			e.transport = codes.Unavailable
+			e.Message = address + ": a proxy or another web server answers with the HTTP status 404"
+			break
+		}
 		e.Message = address + " does not know this call; check that it is a client port, and upgrade the nodes"
 	case codes.InvalidArgument, codes.NotFound, codes.AlreadyExists, codes.PermissionDenied,
 		codes.Unauthenticated, codes.FailedPrecondition:

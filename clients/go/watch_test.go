@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -131,6 +134,21 @@ func TestAfterItsFirstStateAWatchOutlastsItsTimeout(t *testing.T) {
 	values, err := shown(connect(t, f.address).Watch(t.Context(), "k", WithTimeout(2*time.Second)))
 	must(t, err)
 	equal(t, "values", values, "first last")
+}
+
+func TestAProxyWithoutARouteIsNotTakenForOldNodes(t *testing.T) {
+	proxy := httptest.NewUnstartedServer(http.NotFoundHandler())
+	proxy.Config.Protocols = new(http.Protocols)
+	proxy.Config.Protocols.SetUnencryptedHTTP2(true)
+	proxy.Start()
+	defer proxy.Close()
+	conn, err := dialer{lookUp: net.DefaultResolver.LookupHost}.dial(proxy.Listener.Addr().String())
+	must(t, err)
+	defer conn.close()
+	_, failure := unary(t.Context(), attempt{}.on(conn), conn.kv.Watch, &pb.WatchRequest{})
+	equal(t, "names the status", strings.HasSuffix(failure.Message, "HTTP status 404"), true)
+	equal(t, "ends a watch", new(watcher).isFinal(failure, time.Now()), false)
+	equal(t, "may have been applied", failure.MaybeApplied, false)
 }
 
 func TestWhatEndsAWatchWithAnError(t *testing.T) {

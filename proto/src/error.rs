@@ -181,6 +181,9 @@ pub fn from_status(status: &Status, put_sent: bool) -> KvError {
     if let Some(error) = trailer(status) {
         return KvError { grpc: status.code(), ..KvError::from(error) };
     }
+    if let Some(page) = error_page(status, put_sent) {
+        return page;
+    }
     let is_refused = matches!(
         status.code(),
         Code::InvalidArgument
@@ -205,6 +208,22 @@ pub fn from_status(status: &Status, put_sent: bool) -> KvError {
     let is_broken_off = status.code() == Code::Internal && std::error::Error::source(status).is_some();
     let code = if is_broken_off { Code::Unavailable } else { status.code() };
     KvError::no_answer(code, status.message(), put_sent && !is_refused)
+}
+
+/// The error for a response that is HTTP but not gRPC. Proxies send these while they find no node, and some then say
+/// 404. tonic takes such a page for a malformed message, and names the HTTP status only in its text.
+fn error_page(status: &Status, put_sent: bool) -> Option<KvError> {
+    let marks = ["while receiving response with status: ", "mapped from HTTP status code "];
+    let (_, http_status) = marks.into_iter().find_map(|mark| status.message().split_once(mark))?;
+    let (code, was_passed_on) = match http_status.split(' ').next()? {
+        "200" => return None,
+        "401" => (Code::Unauthenticated, false),
+        "403" => (Code::PermissionDenied, false),
+        "404" => (Code::Unavailable, false),
+        _ => (Code::Unavailable, true),
+    };
+    let message = format!("a proxy or another web server answers with the HTTP status {http_status}");
+    Some(KvError::no_answer(code, message, put_sent && was_passed_on))
 }
 
 fn trailer(status: &Status) -> Option<v1::Error> {

@@ -9,13 +9,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from conftest import PATIENCE, Node, eventually, finish, start
+from grpc import StatusCode
 from relay import relayed
 from script import Script
 
 import driftkv
 from driftkv import _kv as kv
 from driftkv import _links, _watch
-from driftkv._status import Failure, silence
+from driftkv._status import Failure, from_status, silence
 
 BUSY = Failure(driftkv.Overloaded, "overloaded")
 OLD = Failure(driftkv.Unsupported, "")
@@ -52,6 +53,14 @@ def test_after_the_first_state_a_watch_outlasts_any_outage_at_any_node() -> None
     script = Script(shows(b"a"), *[BUSY, silence("a:1")] * 50, shows(b"b"))
     assert states(script, 2) == [b"a", b"b"]
     assert {call.address for call in script.calls[1:4]} == {"a:1", "b:1", "c:1"}
+
+
+def test_a_proxy_that_has_no_route_for_a_while_is_not_taken_for_old_nodes() -> None:
+    details = "Received http2 header with status: 404"
+    no_route = from_status("a:1", StatusCode.UNIMPLEMENTED, details, ())
+    script = Script(shows(b"a"), *[no_route] * 100, shows(b"b"))
+    assert states(script, 2) == [b"a", b"b"]
+    assert not no_route.maybe_applied
 
 
 @pytest.mark.parametrize(("refusal", "words"), [(OLD, r"upgrade .* 0\.4\.0"), (STRANGER, "who")])

@@ -218,7 +218,7 @@ pub fn admin_as(endpoint: &str, caller: Caller) -> Result<AdminAs, KvError> {
 pub(super) fn call_error(address: &str, status: &Status, is_write: bool) -> KvError {
     let error = from_status(status, is_write && !was_never_sent(status));
     if error.code == ErrorCode::Unspecified {
-        return KvError { message: format!("{address}: {}", reason(status)), ..error };
+        return KvError { message: format!("{address}: {}", reason(status, &error.message)), ..error };
     }
     error
 }
@@ -236,9 +236,9 @@ fn was_never_sent(status: &Status) -> bool {
 }
 
 /// Why a call has failed that no node has answered, with what the system says about a failed connection.
-fn reason(status: &Status) -> String {
+fn reason(status: &Status, message: &str) -> String {
     let causes = std::iter::successors(status.source(), |error| (*error).source());
-    match (status.message(), causes.last().map(ToString::to_string)) {
+    match (message, causes.last().map(ToString::to_string)) {
         ("", _) if status.code() == tonic::Code::Unimplemented => {
             "the call is not known there, so that is no client port, or the node runs an older release".to_owned()
         }

@@ -3,6 +3,7 @@
 
 mod fake;
 mod links;
+mod proxies;
 mod watches;
 
 use std::time::Duration;

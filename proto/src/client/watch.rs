@@ -207,8 +207,10 @@ impl Watcher {
         let ended_after = outcome.is_some().then_some(elapsed);
         let error = match outcome {
             Some(Ok(reply)) => return Ok(reply.into_inner()),
-            Some(Err(status)) if status.code() == Code::Unimplemented => without_watches(link.address()),
-            Some(Err(status)) => call_error(link.address(), &status, false),
+            Some(Err(status)) => match call_error(link.address(), &status, false) {
+                error if error.grpc == Code::Unimplemented => without_watches(link.address()),
+                error => error,
+            },
             None => {
                 connection.retire_if_silent_for(patience);
                 KvError::silence(link.address(), elapsed, false)

@@ -41,6 +41,8 @@ _UNCONNECTED = (
     "DNS resolution failed",
     "errors resolving",
 )
+# Some proxies say this while they find no node. gRPC gives it the code of an unknown call.
+_NOT_FOUND = "Received http2 header with status: 404"
 
 
 @dataclass(frozen=True)
@@ -108,6 +110,9 @@ def from_status(
             return from_node(error, errors.Unavailable if is_passing else errors.Error)
     # A status that comes at the deadline may still be percent-encoded, as it was on the wire.
     details = unquote(details) if details else code.name
+    if code is StatusCode.UNIMPLEMENTED and _NOT_FOUND in details:
+        problem = "a proxy or another web server answers with the HTTP status 404"
+        return Failure(errors.NoAnswer, f"no answer from {address}: {problem}")
     if code is StatusCode.UNIMPLEMENTED:
         advice = "check that it is a client port, and upgrade the nodes"
         return Failure(errors.Unsupported, f"{address} does not know this call; {advice}")
