@@ -148,6 +148,10 @@ impl Retries {
     }
 
     fn ends_watcher(&mut self, failure: &Failure, now: Instant) -> bool {
+        // A call that has waited so long was accepted at first.
+        if failure.waited.is_some_and(|waited| waited >= self.timeout) {
+            self.refused_since = None;
+        }
         // Nodes and clients learn of a new token at different times, and an upgrade reaches one node after another.
         if matches!(failure.error.grpc, Code::Unauthenticated | Code::Unimplemented) {
             let since = *self.refused_since.get_or_insert(now);
@@ -215,6 +219,13 @@ mod tests {
         assert_eq!(end(Persistence::Forever, passing), None);
         let old = [(0, too_old()), (1, too_old()), (5, down())];
         assert_eq!(end(Persistence::Start, old), Some((5, Code::Unimplemented)));
+    }
+
+    #[test]
+    fn refusals_with_a_long_wait_between_them_have_not_lasted() {
+        let token = || refused(ErrorCode::Unauthenticated);
+        let revoked_later = [(0, token()), (20, after(20, token())), (24, token()), (25, token())];
+        assert_eq!(end(Persistence::Forever, revoked_later), Some((25, Code::Unauthenticated)));
     }
 
     #[test]
