@@ -30,6 +30,16 @@ def test_waits(driftkv_bucket):
     pathlib.Path("waiting").touch()
     sys.stdin.read()
 """
+CROWDED = """
+import os, resource
+
+most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+resource.setrlimit(resource.RLIMIT_NOFILE, (2048, most))
+files = [os.dup(0) for _ in range(1024)]
+
+def test_starts(driftkv_client):
+    driftkv_client.ping()
+"""
 CONFIGURED = """
 import pytest
 
@@ -114,6 +124,11 @@ def test_nothing_stays_behind_when_pytest_gets_a_signal(ending: int, tmp_path: P
 def test_a_manifest_configures_the_node(tmp_path: Path) -> None:
     (tmp_path / "cluster.yaml").write_text(MANIFEST)
     report = report_of(CONFIGURED, tmp_path)
+    assert "1 passed" in report, report
+
+
+def test_a_process_with_many_open_files_gets_its_node(tmp_path: Path) -> None:
+    report = report_of(CROWDED, tmp_path)
     assert "1 passed" in report, report
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import select
+import selectors
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -95,8 +95,11 @@ def _await_address(process: subprocess.Popen[bytes]) -> tuple[str, str]:
     assert process.stdout is not None
     # A child that a test forks would otherwise keep the input open, and the node alive.
     os.register_at_fork(after_in_child=process.stdin.close)
-    if not select.select([process.stdout], [], [], _START_TIMEOUT)[0]:
-        return "", f"has started no node within {_START_TIMEOUT} s"
+    # Unlike `select`, this also works in a process with more than 1,024 open files.
+    with selectors.DefaultSelector() as selector:
+        selector.register(process.stdout, selectors.EVENT_READ)
+        if not selector.select(_START_TIMEOUT):
+            return "", f"has started no node within {_START_TIMEOUT} s"
     line = process.stdout.readline().decode(errors="replace").strip()
     if re.fullmatch(r"127\.0\.0\.1:[0-9]+", line):
         return line, ""
