@@ -76,6 +76,8 @@ pub struct Outcome {
     pub error: Option<Error>,
     /// When the next step may be due.
     pub again: Option<Duration>,
+    /// Why a template for the Secret of a user is not applied. That says nothing about security.
+    refused_template: Option<Error>,
     /// What the status remembers from now on.
     ca_generation: Option<u32>,
     /// `None`: the error says it.
@@ -242,7 +244,8 @@ impl Step<'_> {
             verdict::judge(self.cluster, credentials, self.seen.as_ref(), admin.as_ref(), now),
         );
         let mut templated = self.cluster.spec.templates.user_secrets.keys();
-        templated.try_for_each(|user| SecretTemplate::of(self.cluster, user).map(drop))
+        self.outcome.refused_template = templated.find_map(|user| SecretTemplate::of(self.cluster, user).err());
+        Ok(())
     }
 
     /// Deletes the Secrets of a cluster that is unsecured again.
@@ -385,7 +388,7 @@ impl Outcome {
             _ => self.verdict.unwrap_or_else(verdict::open),
         };
         set(status, SECURED, verdict.value, verdict.reason, &verdict.message);
-        let error = self.error?;
+        let error = self.error.or(self.refused_template)?;
         let is_degraded = status.conditions.iter().any(|it| it.type_ == "Degraded" && it.status == "True");
         // Without credentials, nodes seem silent and pods cannot start. Those are only consequences.
         let is_cause = matches!(error.reason(), Reason::KeysGone | Reason::SecurityOutdated);

@@ -252,6 +252,19 @@ fn the_condition_names_a_problem_and_recent_callers_without_a_token() {
 }
 
 #[test]
+fn a_refused_template_degrades_the_cluster_and_hides_nothing_about_its_security() {
+    let mut world = World::new(json!({}));
+    world.cluster = cluster(json!({"users": []}));
+    let verdict = verdict::judge(&world.cluster, &world.credentials, Some(&world.seen()), Some(&world.admin), NOW);
+    let refused_template = Some(Error::Declined { reason: Reason::InvalidSpec, why: "no such user".to_owned() });
+    let outcome = Outcome { verdict: Some(verdict), refused_template, ..Outcome::default() };
+    let mut status = KVClusterStatus::default();
+    assert!(outcome.update_status(&world.cluster, &mut status, Timestamp::UNIX_EPOCH).is_none());
+    let said = |kind: &str| &status.conditions.iter().find(|it| it.type_ == kind).unwrap().message;
+    assert!(said("Secured").contains("still accept token 1 of app") && said("Degraded").contains("no such user"));
+}
+
+#[test]
 fn only_an_error_that_may_pass_fails_the_pass() {
     let update_status = |cluster: KVCluster, error| {
         let mut status = KVClusterStatus::default();
