@@ -3,6 +3,7 @@
 //! - Credentials that are lost are replaced only if a person raises `caGeneration`.
 //! - A spec that says nothing about security does not turn it off.
 //! - A new KVCluster drops no user and no newer token from kept credentials, unless a person says so.
+//! - Nodes of release 0.3.0 get no quotas. They would refuse all rights with them, and so every revocation.
 //! - While the KVCluster is paused, only the certificate changes.
 
 use driftkv_proto::security::folder::ACCESS;
@@ -103,8 +104,23 @@ fn follow(
     let blind = blind();
     let reports = seen.map_or(blind.as_slice(), |seen| &seen.reports);
     let (regions, hosts) = (regions(cluster, seen), Names::new(cluster).hosts());
-    let credentials = ClusterCredentials::next_with_regions(last, &wanted(cluster), regions, &hosts, now, reports);
+    let spec = readable(wanted(cluster), last, seen);
+    let credentials = ClusterCredentials::next_with_regions(last, &spec, regions, &hosts, now, reports);
     Ok(Decision::Follow(Box::new(credentials.map_err(unusable)?)))
+}
+
+/// `spec` without its quotas, unless the nodes can read them. While no node answers, `last` says whether they can.
+pub(super) fn readable(
+    mut spec: SecuritySpec,
+    last: Option<&ClusterCredentials>,
+    seen: Option<&Seen<'_>>,
+) -> SecuritySpec {
+    let has_quota = |user: &UserSpec| user.max_keys.is_some() || user.max_bytes.is_some();
+    let had_quotas = || last.is_none_or(|last| last.users().iter().any(has_quota));
+    if !seen.and_then(|seen| seen.knows_quotas).unwrap_or_else(had_quotas) {
+        spec.users.iter_mut().for_each(|user| (user.max_keys, user.max_bytes) = (None, None));
+    }
+    spec
 }
 
 /// The regions that may call the cluster.

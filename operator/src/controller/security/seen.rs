@@ -25,6 +25,8 @@ pub(super) struct Seen<'a> {
     pub(super) is_mounted: bool,
     /// The newest layout that a node has shown.
     pub(super) layout: Option<&'a Layout>,
+    /// Whether all nodes that answer can read the quotas of users. `None`: no node answers.
+    pub(super) knows_quotas: Option<bool>,
     /// The names of its other regions. `None`: a member that did not answer may have a newer layout, with more of them.
     pub(super) regions: Option<BTreeSet<String>>,
 }
@@ -51,6 +53,7 @@ impl<'a> Seen<'a> {
             is_mounted: in_template == Some(true) || pods.iter().any(|pod| pod.has_folder),
             pods,
             layout: observed.layout.as_ref(),
+            knows_quotas: knows_quotas(observed),
             regions: regions(observed),
         }
     }
@@ -64,6 +67,11 @@ impl<'a> Seen<'a> {
     pub(super) fn lacking(&self) -> Vec<&str> {
         self.reports.iter().filter(|report| !report.has_folder).map(|report| report.name.as_str()).collect()
     }
+}
+
+/// Release 0.3.0 is the only one that has a folder and no quotas.
+fn knows_quotas(observed: &Observed) -> Option<bool> {
+    observed.nodes.values().map(|node| !node.version.starts_with("0.3.")).min()
 }
 
 fn regions(observed: &Observed) -> Option<BTreeSet<String>> {

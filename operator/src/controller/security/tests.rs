@@ -252,6 +252,23 @@ fn the_condition_names_a_problem_and_recent_callers_without_a_token() {
 }
 
 #[test]
+fn a_quota_waits_for_nodes_that_can_read_it_and_holds_up_no_revocation() {
+    let mut world = World::new(json!({}));
+    world.cluster = cluster(json!({"users": [{"name": "shop", "maxKeys": 5}]}));
+    let users = |world: &World, seen: Option<&Seen<'_>>| {
+        world.next(seen, NOW).users().into_iter().map(|user| (user.name, user.max_keys)).collect::<Vec<_>>()
+    };
+    let shop = |max_keys| [("shop".to_owned(), max_keys)];
+    assert_eq!([users(&world, None), users(&world, Some(&Seen::default()))], [shop(None), shop(None)]);
+    assert_eq!(users(&world, Some(&world.seen())), shop(Some(5)));
+    world.credentials = world.next(Some(&world.seen()), NOW);
+    assert_eq!(users(&world, None), shop(Some(5)), "silence lifts no quota");
+    world.observed.nodes.get_mut(&1).unwrap().version = "0.3.0".to_owned();
+    assert_eq!(users(&world, Some(&world.seen())), shop(None));
+    assert!(world.verdict().contains("The quotas of users wait"));
+}
+
+#[test]
 fn a_refused_template_degrades_the_cluster_and_hides_nothing_about_its_security() {
     let mut world = World::new(json!({}));
     world.cluster = cluster(json!({"users": []}));

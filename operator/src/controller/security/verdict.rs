@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftkv_proto::security::region_user;
 use k8s_openapi::api::core::v1::Secret;
 
-use super::decision::{regions, users, wanted};
+use super::decision::{readable, regions, users, wanted};
 use super::seen::Seen;
 use crate::controller::error::Error;
 use crate::controller::names::{Names, pause};
@@ -79,7 +79,7 @@ pub(super) fn judge(
     let Some(seen) = seen else {
         return unknown(Reason::AwaitingNodes, "The Secrets are written, but the operator could not ask the nodes.");
     };
-    let spec = wanted(cluster);
+    let spec = readable(wanted(cluster), Some(credentials), Some(seen));
     let is_behind = || {
         let (regions, hosts) = (regions(cluster, Some(seen)), Names::new(cluster).hosts());
         let next = ClusterCredentials::next_with_regions(Some(credentials), &spec, regions, &hosts, now, &seen.reports);
@@ -93,7 +93,8 @@ pub(super) fn judge(
         stage(cluster, &spec, credentials, seen, admin)
     };
     let is_optional = credentials.mode() == SecurityMode::Optional && spec.mode != SecurityMode::Disabled;
-    let remarks = [revocations(&spec, credentials, seen), is_optional.then(|| anonymous(seen, now)).flatten()];
+    let quotas = (spec != wanted(cluster)).then(|| "The quotas of users wait for nodes of release 0.4.0.".to_owned());
+    let remarks = [quotas, revocations(&spec, credentials, seen), is_optional.then(|| anonymous(seen, now)).flatten()];
     verdict.message.extend(remarks.into_iter().flatten().map(|remark| format!(" {remark}")));
     verdict
 }
