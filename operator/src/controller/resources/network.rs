@@ -127,13 +127,27 @@ pub(super) fn admit_redis_clients(policy: &mut Value) {
     let Some(rules) = policy.pointer_mut("/spec/ingress").and_then(Value::as_array_mut) else { return };
     let mut lists: Vec<&mut Vec<Value>> =
         rules.iter_mut().filter_map(|rule| rule.get_mut("ports")?.as_array_mut()).collect();
-    let has = |ports: &[Value], number: u16| ports.iter().any(|port| port.get("port") == Some(&json!(number)));
-    if lists.iter().any(|ports| has(ports, REDIS_PORT)) {
+    if lists.iter().any(|ports| ports.iter().any(is_redis)) {
         return;
     }
-    for ports in lists.iter_mut().filter(|ports| has(ports, CLIENT_PORT)) {
+    for ports in lists.iter_mut().filter(|ports| ports.iter().any(is_client)) {
         ports.push(json!({"port": REDIS_PORT, "protocol": "TCP"}));
     }
+}
+
+/// Whether `rule` is for both kinds of clients, although it names the Redis port first.
+pub(super) fn has_client_port_after_redis(rule: &Value) -> bool {
+    let ports = rule.get("ports").and_then(Value::as_array).and_then(|ports| ports.split_first());
+    ports.is_some_and(|(first, rest)| is_redis(first) && rest.iter().any(is_client))
+}
+
+/// Whether this port of a rule is the client port.
+pub(super) fn is_client(port: &Value) -> bool {
+    port.get("port").is_some_and(|port| port == CLIENT_PORT)
+}
+
+fn is_redis(port: &Value) -> bool {
+    port.get("port").is_some_and(|port| port == REDIS_PORT || port == "redis")
 }
 
 /// Allows the eviction of one node at a time.

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::super::kind::Kind;
 use super::super::names::Names;
 use super::super::plan::holds;
+use super::network::{has_client_port_after_redis, is_client};
 use super::statefulset::VOLUME_DIR;
 use crate::spec::{Template, Templates};
 
@@ -157,11 +158,18 @@ fn is_same_port(ours: &Value, more: &Value) -> bool {
     is_tcp && ["port", "containerPort"].into_iter().any(has_number)
 }
 
+/// Whether both elements are rules for clients. If ours stayed beside that of the template, it would admit everybody.
+fn is_same_rule(ours: &Value, more: &Value) -> bool {
+    ours.pointer("/ports/0").is_some_and(is_client) && has_client_port_after_redis(more)
+}
+
 fn merged_list(key: Option<&str>, ours: &Value, more: &[Value]) -> Vec<Value> {
     let mut ours: Vec<(Value, bool)> =
         key.and(ours.as_array()).into_iter().flatten().map(|item| (item.clone(), false)).collect();
     let key = key.unwrap_or_default();
-    let is_same = |known: &Value, item: &Value| known.pointer(key) == item.pointer(key) || is_same_port(known, item);
+    let is_same = |known: &Value, item: &Value| {
+        known.pointer(key) == item.pointer(key) || is_same_port(known, item) || is_same_rule(known, item)
+    };
     for item in more {
         // Each of ours takes in one element at most, so a second rule for a port stays a rule of its own.
         match ours.iter_mut().find(|(known, is_taken)| !is_taken && is_same(known, item)) {

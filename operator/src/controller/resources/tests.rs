@@ -334,3 +334,14 @@ fn the_redis_port_has_the_callers_of_the_client_port_unless_a_template_names_it(
     assert_eq!(opened(&with([7400, 7400])), json!([[7400, 6379], [7401], [7402], [7403], [7400, 6379]]));
     assert_eq!(opened(&with([7400, 6379])), json!([[7400], [7401], [7402], [7403], [6379]]));
 }
+
+#[test]
+fn a_rule_for_the_redis_port_leaves_no_other_rule_that_admits_everybody() {
+    let with = |ports: Value| {
+        let policy = json!({"spec": {"ingress": [{"ports": ports, "from": [{"podSelector": {}}]}]}});
+        let redis = json!({"databases": [{"number": 0, "bucket": "a", "allow": []}]});
+        opened(&objects(json!({"replicas": 3, "redis": redis, "templates": {"networkPolicy": policy}})))
+    };
+    assert_eq!(with(json!([{"port": 6379}, {"port": 7400}])), json!([[6379, 7400], [7401], [7402], [7403]]));
+    assert_eq!(with(json!([{"port": "redis"}])), json!([[7400], [7401], [7402], [7403], ["redis"]]));
+}
