@@ -3,14 +3,16 @@
 //! - A region that still answers is given up only when both backlogs have drained. Until then it keeps its address,
 //!   because a new one would make it seem lost.
 //! - No region is given up during an experiment, whose cut would make it seem lost too.
-//! - A declaration waits for the rollout, which may bring the release or the allowances that it needs. Giving a lost region up does not.
+//! - A declaration waits for the rollout, which may bring the release or the allowances that it needs. Giving a
+//!   lost region up does not. Neither does a withdrawal, because the other region could link the bucket meanwhile.
 //!
 //! Not here: greeting and linking, which the nodes do by themselves, and what the status says (`report`).
 
 mod report;
 
 use driftkv_admin::regions::{
-    Declaration, GiveUp, Obstacle, buckets_with, ignore_outdated, linked_buckets, needs_order, to_wire, with_id,
+    Declaration, GiveUp, Obstacle, buckets_with, from_wire, ignore_outdated, linked_buckets, needs_order, to_wire,
+    with_id,
 };
 use driftkv_proto::v1::{EditLayoutRequest, Layout, Region};
 
@@ -42,9 +44,10 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation, rollout: &Rollout
         (Step::wait(Reason::RegionGivenUp, giving_up(region, verdict)), request)
     } else if let Some(declared) = declared {
         let message = "The nodes are told the regions of the spec.";
-        if *rollout != Rollout::Done {
+        let declared = if *rollout == Rollout::Done { Some(declared) } else { without_additions(declared, layout) };
+        let Some(declared) = declared else {
             return Some(Step::wait(Reason::ChangingRegions, format!("{message} This waits for the rollout.")));
-        }
+        };
         let request = EditLayoutRequest { regions: Some(to_wire(&declared)), ..Default::default() };
         (Step::wait(Reason::ChangingRegions, message), request)
     } else {
@@ -73,6 +76,17 @@ fn to_declare<'a>(
     }
     let is_needed = held.is_some() || !declared.addresses.is_empty();
     (is_needed && needs_order(&declared, layout)).then_some(declared)
+}
+
+/// `declared` with only the regions and buckets that `layout` has already, if that still changes something.
+fn without_additions(mut declared: Declaration, layout: &Layout) -> Option<Declaration> {
+    let held = from_wire(layout.regions.as_ref()?);
+    declared.name = held.name;
+    declared.addresses.retain(|region, _| held.addresses.contains_key(region));
+    for (bucket, regions) in &mut declared.buckets {
+        regions.retain(|region| held.buckets.get(bucket).is_some_and(|held| held.contains(region)));
+    }
+    needs_order(&declared, layout).then_some(declared)
 }
 
 /// Whether `declared` shares a further bucket with `region`, which must then come from there before it goes.

@@ -135,6 +135,19 @@ fn a_bucket_that_is_not_linked_yet_is_reported_and_can_be_withdrawn() {
 }
 
 #[test]
+fn a_rollout_holds_back_a_new_bucket_but_no_withdrawal() {
+    let mut world = linked();
+    world.pod(2).revision = "r0".to_owned();
+    world.cluster.spec.buckets.push(serde_json::from_value(json!({"name": "new", "regions": ["us"]})).unwrap());
+    assert!(ordered(&world.plan()).is_none() && message(&world.plan(), SHARED).contains("waits for the rollout"));
+    let locks = SharedBucket { name: "locks".to_owned(), regions: vec!["us".to_owned()], ..SharedBucket::default() };
+    layout(&mut world).regions.as_mut().unwrap().buckets.push(locks);
+    let plan = world.plan();
+    let buckets = &ordered(&plan).unwrap().regions.as_ref().unwrap().buckets;
+    assert_eq!(buckets.iter().map(|bucket| &bucket.name).collect::<Vec<_>>(), ["carts"]);
+}
+
+#[test]
 fn the_status_changes_only_with_the_magnitude_of_lag_and_backlog() {
     let mut world = linked();
     world.remember();
