@@ -65,7 +65,8 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
             let dry_run = PostParams { dry_run: true, ..PostParams::default() };
             call(&format!("create {what}"), api.create(&dry_run, &object)).await?;
             note(&format!(
-                "{name} gets neither spec.backups nor spec.templates. It makes no backups until you give it a schedule."
+                "{name} gets no spec.backups, spec.templates or spec.regions. It makes no backups until you give it a \
+                 schedule."
             ));
             if needs_import {
                 import::snapshots(&source, &site, &objects, args).await?;

@@ -96,12 +96,12 @@ async fn order_regions(admin: &dyn NodeAdmin, names: &Names, plan: &mut Plan) ->
         }
         // An earlier release skips the fields that it does not know.
         Ok(_) => {
-            "nothing changed. Their release has no regions, or a bucket that the spec lacks is being linked.".to_owned()
+            "nothing changed. Their release has no regions, or a bucket that the spec lacks is being linked".to_owned()
         }
         Err(error) => error.to_string(),
     };
     let shared = plan.status.conditions.iter_mut().find(|condition| condition.type_ == SHARED)?;
-    shared.message = shared.message.replacen(&message, &format!("{message} They have not agreed yet: {why}"), 1);
+    shared.message = shared.message.replacen(&message, &format!("{message} They have not agreed yet: {why}."), 1);
     None
 }
 
