@@ -5,6 +5,8 @@
 //!   queue. It begins small. See LEDBAT (RFC 6817).
 //! - The timeout follows the time of the answers, and doubles when it runs out. An answer to a repeated
 //!   message counts for its protocol, but not here, because nobody knows which message it answers. See RFC 6298.
+//! - Where a late message is broken off, its time must grow with its size (`Pace`). The quick answers to small
+//!   messages would otherwise shorten the timeout again, and a large one would never arrive.
 //!
 //! Not here: what is sent, and what becomes of a late answer (`rebalancing/copy`, `hints`).
 
@@ -74,6 +76,33 @@ impl Flow {
     }
 }
 
+/// How much time a message gets for its size, besides the timeout of its link.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Pace {
+    /// How often the assumed speed of the link is halved.
+    halvings: u32,
+    /// The size of the last message that was late. Much smaller ones do not show that the link is faster.
+    late_bytes: u64,
+}
+
+impl Pace {
+    pub(crate) fn transit_ms(&self, bytes: u64) -> u64 {
+        bytes.saturating_mul(1 << self.halvings) / BYTES_A_MS
+    }
+
+    /// A message has its answer. `least_ms`: the timeout on a fast link.
+    pub(crate) fn on_answer(&mut self, took_ms: u64, bytes: u64, least_ms: u64) {
+        if bytes >= self.late_bytes / 2 && took_ms < least_ms.saturating_add(self.transit_ms(bytes)) / 4 {
+            self.halvings = self.halvings.saturating_sub(1);
+        }
+    }
+
+    /// A message is broken off.
+    pub(crate) fn on_late(&mut self, bytes: u64) {
+        (self.halvings, self.late_bytes) = ((self.halvings + 1).min(STRETCH_MAX.ilog2()), bytes);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -103,5 +132,16 @@ mod tests {
         assert!(!flow.is_late(Time(0), Time(2_000), 100));
         (0..20).for_each(|_| flow.on_answer(1, 1, 100));
         assert!(flow.is_late(Time(0), Time(100), 100));
+    }
+
+    #[test]
+    fn only_the_quick_answer_to_a_large_message_takes_back_the_time_that_it_needed() {
+        let (mut pace, large) = (Pace::default(), 1_000 * BYTES_A_MS);
+        (0..3).for_each(|_| pace.on_late(large));
+        (0..20).for_each(|_| pace.on_answer(1, 100, 100));
+        pace.on_answer(5_000, large, 100);
+        assert_eq!(pace.transit_ms(large), 8_000);
+        (0..20).for_each(|_| pace.on_answer(1, large, 100));
+        assert_eq!(pace.transit_ms(large), 1_000);
     }
 }

@@ -1,19 +1,22 @@
 //! What this node knows of its links to other regions, and how protocols call them.
 //! Not here: how that knowledge is kept up to date (`repair/regions/greetings`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::Shared;
 use super::effect::{Effect, Failure, RegionEffect};
-use super::message::{FencingToken, RegionCall, RegionRequest};
+use super::message::{Candidate, FencingToken, RegionCall, RegionRequest};
 use super::operation::Owner;
 use super::outbox::Release;
+use crate::base::flow::Flow;
 use crate::base::id::{ClusterId, Key, RegionId};
 use crate::base::time::Time;
 use crate::placement::layout::{Greeting, Regions};
 
 /// After so many intervals without an answer, a region is unreachable and a call is late.
 pub(crate) const SILENT_INTERVALS: u64 = 5;
+/// About what a grant takes besides its key.
+const GRANT_BYTES: u64 = 40;
 
 /// The links of one node.
 #[derive(Debug, Default)]
@@ -43,6 +46,39 @@ pub(crate) struct Link {
     pub(crate) token: Option<FencingToken>,
     /// Whether this node is working off an old backlog for the region.
     pub(crate) is_behind: bool,
+    pub(crate) grants: GrantWindow,
+}
+
+/// Limits the grants that are on their way. Rounds repeat them until the region has granted too, so they would fill a
+/// slow link, and hold up the writes behind them.
+#[derive(Debug, Default)]
+pub(crate) struct GrantWindow {
+    /// The calls without an answer, the oldest first. Each has its number, its time and its bytes.
+    open: VecDeque<(u64, Time, u64)>,
+    flow: Flow,
+}
+
+impl GrantWindow {
+    /// What the grant of this key counts.
+    pub(crate) fn bytes_of(candidate: &Candidate) -> u64 {
+        candidate.size() as u64 + GRANT_BYTES
+    }
+
+    /// How many bytes may follow.
+    pub(crate) fn room(&self) -> u64 {
+        self.flow.window().saturating_sub(self.open.iter().map(|(.., bytes)| bytes).sum())
+    }
+
+    /// Any call has its answer. Earlier grants that have none count as lost.
+    pub(crate) fn on_answer(&mut self, op: u64, now: Time, timeout_ms: u64) {
+        while let Some((sent_op, sent_at, bytes)) = self.open.pop_front_if(|(sent_op, ..)| *sent_op <= op) {
+            if sent_op == op {
+                self.flow.on_answer(sent_at.until(now), bytes, timeout_ms);
+            } else {
+                self.flow.on_late(sent_at, now);
+            }
+        }
+    }
 }
 
 impl Shared {
@@ -78,6 +114,12 @@ impl Shared {
         self.links.of.get(self.regions()?.name_of(region)?).filter(|link| self.is_live(link))
     }
 
+    /// How many bytes of grants may go to a region now.
+    pub(crate) fn room_for_grants(&self, region: RegionId) -> u64 {
+        let link = self.regions().and_then(|regions| self.links.of.get(regions.name_of(region)?));
+        link.map_or(0, |link| link.grants.room())
+    }
+
     pub(crate) fn is_live(&self, link: &Link) -> bool {
         link.greeting.is_some() && link.answered_at.until(self.now()) < self.region_timeout_ms()
     }
@@ -94,7 +136,11 @@ impl Shared {
 
     /// The same for any declared region.
     pub(crate) fn call_region_by_name(&mut self, release: Release, region: String, request: RegionRequest) -> u64 {
-        let op = self.outbox.new_op(Owner::Region).number;
+        let (op, now) = (self.outbox.new_op(Owner::Region).number, self.now());
+        if let (RegionRequest::Grants(grants), Some(link)) = (&request, self.links.of.get_mut(&region)) {
+            let bytes = grants.iter().map(|grant| GrantWindow::bytes_of(&grant.candidate)).sum();
+            link.grants.open.push_back((op, now, bytes));
+        }
         if let Some((regions, other)) = self.regions().and_then(|regions| Some((regions, regions.others.get(&region)?)))
         {
             let call =

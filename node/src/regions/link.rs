@@ -28,6 +28,10 @@ const HOW_TO_COPY: &str =
     "copy what `kubectl driftkv region secret` prints there, or what `driftkv secure` writes there";
 /// How long opening a stream may take. It needs three round trips.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(4);
+/// When a silent stream is pinged, and how long the answer may take. On a slow link a ping waits behind megabytes in
+/// the socket's buffer. Core notices a dead stream sooner.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+const PING_TIMEOUT: Duration = Duration::from_secs(300);
 /// A stream is replaced after one to two times this long. Otherwise all would end up at the node that has run longest.
 const LIFE: Duration = Duration::from_secs(180);
 
@@ -125,8 +129,8 @@ impl Link {
             value.set_sensitive(true);
             request.metadata_mut().insert(name, value);
         }
-        let mut client =
-            dial_region(&Connector::default(), &self.address, tls).await.map_err(|error| root_cause(&*error))?;
+        let connector = Connector::default().with_keep_alive(PING_INTERVAL, PING_TIMEOUT);
+        let mut client = dial_region(&connector, &self.address, tls).await.map_err(|error| root_cause(&*error))?;
         Ok(client.exchange(request).await.map_err(|status| explain(&status))?.into_inner())
     }
 

@@ -15,6 +15,7 @@ use crate::base::id::{Key, Mark, RegionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::shared::Shared;
+use crate::shared::links::GrantWindow;
 use crate::shared::message::{Candidate, Grant, RegionRequest};
 use crate::shared::outbox::Release;
 
@@ -193,6 +194,22 @@ impl Reaping {
             shared.call_region(Release::AfterSync, region, RegionRequest::Grants(answers));
         }
         self.take_offer(offers);
+    }
+
+    /// Leaves out of a round the shared keys whose grants have no room on a link. They are offered again. A busy map
+    /// stays, because it is paused for this round.
+    pub(super) fn fit_to_links(&self, shared: &Shared, offered: &mut Vec<Candidate>) {
+        let mut rooms: BTreeMap<RegionId, u64> = BTreeMap::new();
+        offered.retain(|candidate| {
+            let has_room = |region| *rooms.entry(region).or_insert_with(|| shared.room_for_grants(region)) > 0;
+            if !shared.partners_of(&candidate.key).all(has_room) {
+                return self.pauses.has(&candidate.key);
+            }
+            for region in shared.partners_of(&candidate.key) {
+                rooms.entry(region).and_modify(|room| *room = room.saturating_sub(GrantWindow::bytes_of(candidate)));
+            }
+            true
+        });
     }
 
     /// Whether a foreign state of `key` that was read under this `mark` could bring back what was reaped. If so, the key

@@ -96,7 +96,8 @@ impl Reaping {
             self.is_prefetching = true;
             return Ok(());
         }
-        let offered: Vec<Candidate> = std::mem::take(&mut self.rounds).offered.into_values().collect();
+        let mut offered: Vec<Candidate> = std::mem::take(&mut self.rounds).offered.into_values().collect();
+        self.fit_to_links(replica.shared, &mut offered);
         let is_first = reap_coordinator(replica.shared) == Some(replica.shared.me())
             && version == replica.shared.outbox.layout_version;
         if offered.is_empty() || !is_first || !self.may_reap(replica.shared, replica.admission) {

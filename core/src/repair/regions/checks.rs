@@ -133,10 +133,12 @@ impl Partner {
             let usual_ms = shared.settings.region_interval_ms + 2 * link.map_or(0, |link| link.round_trip_ms);
             !pending.is_busy && (pending.class.is_of_sync || pending.since.until(clock(shared)) >= usual_ms)
         };
+        // No answer comes while a large state crosses a slow link. Further copies would only slow it down.
+        let is_sending = link.is_some() || !self.calls.is_idle();
         match (self.backlog.get(entry.id), is_syncing) {
             (None, false) if entry.description.item_hash == item_hash => Checked::Delivered,
-            (None, true) if link.is_some() => Checked::Pending,
-            (Some(pending), _) if link.is_some() && waits_its_turn(pending) => Checked::Pending,
+            (None, true) if is_sending => Checked::Pending,
+            (Some(pending), _) if is_sending && waits_its_turn(pending) => Checked::Pending,
             _ => Checked::Unknown,
         }
     }

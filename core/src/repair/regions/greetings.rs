@@ -108,6 +108,7 @@ impl Greetings {
         greeting: Box<Greeting>,
         token: FencingToken,
     ) -> bool {
+        note_answer(shared, name, op);
         let (now, objection) = (shared.now(), objection(shared, name, &greeting));
         let (Some(greeter), Some(link)) = (self.of.get_mut(name), shared.links.of.get_mut(name)) else { return false };
         if let Some((_, sent_at)) = greeter.unanswered.take().filter(|(oldest, _)| *oldest == op) {
@@ -212,6 +213,14 @@ pub(super) fn hear(shared: &mut Shared, name: &str, token: FencingToken) {
             link.steady_since = now;
         }
         (link.answered_at, link.offered) = (now, Some(token));
+    }
+}
+
+/// The call `op` has its answer, which may make room for grants.
+pub(super) fn note_answer(shared: &mut Shared, name: &str, op: u64) {
+    let (now, timeout_ms) = (shared.now(), shared.region_timeout_ms());
+    if let Some(link) = shared.links.of.get_mut(name) {
+        link.grants.on_answer(op, now, timeout_ms);
     }
 }
 

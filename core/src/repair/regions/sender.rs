@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use super::backlog::{Form, clock};
-use super::greetings::hang_up;
+use super::greetings::{hang_up, note_answer};
 use super::partner::{Partner, sender_at};
-use crate::base::flow::Flow;
+use crate::base::flow::{Flow, Pace};
 use crate::base::id::Key;
 use crate::base::store::{Found, RecordId, Store, StoreError};
 use crate::base::time::Time;
@@ -39,6 +39,7 @@ pub(super) struct Calls {
     /// The keys and bytes of those.
     in_flight: (usize, u64),
     flow: Flow,
+    pace: Pace,
     send_at: Time,
     /// The keys whose states are being fetched from the disk.
     unread: Vec<RecordId>,
@@ -100,8 +101,10 @@ impl Partner {
     pub(super) fn send(&mut self, store: &dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
         let now = shared.now();
         if let Some(call) = self.calls.open.values().next()
-            && self.calls.flow.is_late(call.sent_at, now, shared.region_timeout_ms())
+            && let crossed_at = call.sent_at.plus(self.calls.pace.transit_ms(call.bytes))
+            && self.calls.flow.is_late(crossed_at, now, shared.region_timeout_ms())
         {
+            self.calls.pace.on_late(call.bytes);
             self.calls.flow.on_late(call.sent_at, now);
             self.fail_calls();
             hang_up(shared, &self.name);
@@ -218,10 +221,12 @@ impl Partner {
         outcomes: &[Delivery],
         problem: String,
     ) {
+        note_answer(shared, &self.name, op);
         let Some(call) = self.calls.open.remove(&op) else { return };
         let (now, mut refused, mut rests) = (shared.now(), 0, 0);
         self.calls.in_flight = (self.calls.in_flight.0 - call.keys.len(), self.calls.in_flight.1 - call.bytes);
         self.calls.flow.on_answer(call.sent_at.until(now), call.bytes, shared.region_timeout_ms());
+        self.calls.pace.on_answer(call.sent_at.until(now), call.bytes, shared.region_timeout_ms());
         self.syncs.resume(now);
         let outcomes = outcomes.iter().copied().chain(std::iter::repeat(Delivery::Missing));
         for (&(id, item_hash), outcome) in call.keys.iter().zip(outcomes) {

@@ -13,7 +13,7 @@ use super::faults::{cut_regions, damage_backlog, isolate, recover, restart};
 use super::operator::{back_up, give_up, restore};
 use super::stage::Stage;
 use super::wan::Held;
-use super::world::Answer;
+use super::world::{Answer, SHARED};
 use crate::invariants::Invariant;
 use crate::run::{Options, Outcome};
 use crate::world::machine::Machine;
@@ -33,6 +33,8 @@ macro_rules! scenes {
 
 const SCENES: &[Scene] = scenes![
     a_key_changes_while_its_state_crosses: [ONE, ONE],
+    a_large_state_needs_several_timeouts_for_a_slow_link: [THREE, ONE],
+    many_keys_are_reaped_over_a_slow_link: [ONE, ONE],
     more_keys_change_than_the_backlog_holds: [ONE, ONE],
     the_only_reader_is_replaced_in_a_cut: [ONE, ONE],
     a_pending_key_is_damaged: [ONE, ONE],
@@ -96,6 +98,38 @@ fn a_key_changes_while_its_state_crosses(stage: &mut Stage) {
     stage.put(0, &plain());
     stage.until("the value crosses", |world| !world.stored(1, &plain()).is_empty());
     stage.put(0, &plain());
+}
+
+/// The quick answers to hashes and small states must not take back the time that it needs.
+fn a_large_state_needs_several_timeouts_for_a_slow_link(stage: &mut Stage) {
+    stage.world.wan.bytes_a_ms = Some(20);
+    let put = Put { value: Some(vec![7; 60_000].into()), ..stage.writer.put(&plain()) };
+    stage.write(0, (put, None));
+    for _ in 0..25 {
+        stage.add(0, COUNTED);
+        stage.pass(600);
+    }
+    let has_crossed = !stage.world.stored(3, &plain()).is_empty();
+    stage.expect(Invariant::RegionsConverge, has_crossed, || "the large value crosses".to_owned());
+}
+
+/// Each round repeats the grants that the other region has not answered with its own.
+fn many_keys_are_reaped_over_a_slow_link(stage: &mut Stage) {
+    let keys: Vec<Key> = (0..300).map(|number| Key::new(SHARED, format!("{number:01000}"))).collect();
+    cut_regions(&mut stage.world, 0, 1, Cut::Broken);
+    stage.pass(1_000);
+    for key in &keys {
+        stage.put(0, key);
+        stage.delete(0, key);
+    }
+    stage.world.wan.bytes_a_ms = Some(100);
+    recover(&mut stage.world);
+    stage.pass(30_000);
+    let left = keys.iter().filter(|key| (0..2).any(|node| !stage.world.stored(node, key).is_empty())).count();
+    let sent = stage.world.wan.slow_bytes;
+    stage.expect(Invariant::RegionsConverge, left == 0 && sent < 6_000_000, || {
+        format!("all keys are reaped cheaply, but {left} are left after {sent} bytes")
+    });
 }
 
 fn more_keys_change_than_the_backlog_holds(stage: &mut Stage) {

@@ -7,6 +7,7 @@ use driftkv_core::causality::State;
 use driftkv_core::effect::{Input, RegionEffect, RegionInput};
 use driftkv_core::message::{FencingToken, RegionAnswer, RegionCall, RegionReply, RegionRequest};
 use driftkv_core::planted::{Bug, planted};
+use driftkv_core::time::Time;
 use driftkv_wire::regions::{call_from_wire, call_to_wire, reply_from_wire, reply_to_wire};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -31,11 +32,17 @@ pub struct Wan {
     /// Tests for the calls of a cluster that a script holds up, and those calls.
     pub holds: Vec<Selection>,
     pub held: Vec<Held>,
+    /// The speed of a slow link, on which calls take time to cross and are lost if their stream ends meanwhile.
+    pub bytes_a_ms: Option<u64>,
     /// The open streams, by their node and the region that it has dialled.
     streams: BTreeMap<(usize, String), Stream>,
     /// The last token that each gateway has given.
     tokens: BTreeMap<usize, FencingToken>,
     opened: u64,
+    /// How many bytes of states and granted keys a slow link was given.
+    pub slow_bytes: u64,
+    /// Until when each stream of a slow link is busy with earlier calls.
+    busy_until: BTreeMap<u64, Time>,
 }
 
 /// A call with its node and its gateway.
@@ -99,8 +106,22 @@ impl World {
             let to = to.filter(|_| chance(self, 50)).unwrap_or(stream.gateway);
             self.deliver_late((from, to, call.clone()), delay);
         }
-        let delay = self.wan_delay();
+        let delay = self.wan_delay() + self.transit_ms(stream.id, &call.request);
         self.after(delay, Due::Cross(Crossing::Call { from, to: stream.gateway, stream: stream.id, call }));
+    }
+
+    /// How long a slow link needs for this call and those before it.
+    fn transit_ms(&mut self, stream: u64, request: &RegionRequest) -> u64 {
+        let Some(bytes_a_ms) = self.wan.bytes_a_ms else { return 0 };
+        let bytes = match request {
+            RegionRequest::States { states, .. } => states.iter().map(|(_, state)| state.len() as u64).sum(),
+            RegionRequest::Grants(grants) => grants.iter().map(|grant| grant.candidate.key.key().len() as u64).sum(),
+            _ => 0,
+        };
+        self.wan.slow_bytes += bytes;
+        let until = self.wan.busy_until.entry(stream).or_default();
+        *until = self.now.max(*until).plus(bytes / bytes_a_ms);
+        self.now.until(*until)
     }
 
     fn open(&mut self, node: usize, region: &str) -> Option<Stream> {
@@ -167,6 +188,8 @@ impl World {
     pub(super) fn arrive_from_afar(&mut self, crossing: Crossing) {
         match crossing {
             Crossing::Call { from, to, .. } if self.cut_between(from, to).is_some() => {}
+            Crossing::Call { stream, .. }
+                if self.wan.bytes_a_ms.is_some() && self.wan.streams.values().all(|open| open.id != stream) => {}
             Crossing::Call { from, to, stream, mut call } => {
                 if let (RegionRequest::States { token, .. }, Some(newest)) =
                     (&mut call.request, self.wan.tokens.get(&to))
