@@ -478,6 +478,7 @@ mod listing;
 mod liveness;
 mod maps;
 mod members;
+mod quotas;
 mod reads;
 mod reaping;
 mod refusals;

@@ -107,6 +107,7 @@ pub(super) fn write(
     let limits = &replica.shared.settings.cluster.limits;
     let applied =
         map::apply(&local.record.state, &update_of(put)?, author, limits).map_err(|it| failure(it, limits))?;
+    replica.quotas.check_items(replica.shared, put, &local.record.state, &applied.state)?;
     let events = [
         (!is_fallback && local.record.own_epoch != Some(actor.epoch), Event::FreshEpoch),
         (applied.has_added_provisionals, Event::ProvisionalAdded),
@@ -126,10 +127,12 @@ pub(super) fn write(
 }
 
 /// What a leader writes over the winner of `state` for the update in `put`.
-pub(super) fn led_payload(shared: &Shared, put: &Put, state: &State) -> Result<Payload, Failure> {
+pub(super) fn led_payload(replica: &Replica, put: &Put, state: &State) -> Result<Payload, Failure> {
+    let shared = &*replica.shared;
     let author = author(shared, put, whole::LEADER, ProvisionalClock::default(), shared.wall_ms());
     let limits = &shared.settings.cluster.limits;
-    whole::updated(state, &update_of(put)?, author, limits).map_err(|refusal| failure(refusal, limits))
+    let whole = whole::updated(state, &update_of(put)?, author, limits).map_err(|refusal| failure(refusal, limits))?;
+    replica.quotas.check_whole(shared, put, state, &whole).map(|()| whole)
 }
 
 /// A refusal as the client hears it.

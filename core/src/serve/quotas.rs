@@ -7,13 +7,15 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
 use super::admission::replaces;
 use crate::base::buckets::Buckets;
 use crate::base::id::{Key, PartitionId};
 use crate::base::quota::{Quota, QuotaUsage, UserQuota};
 use crate::base::store::{Entry, Found, Store, StoreError};
 use crate::base::time::Time;
-use crate::data::causality::{Context, State};
+use crate::data::causality::{Context, Payload, State};
 use crate::data::index::visit;
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Put};
@@ -27,12 +29,15 @@ const LABELS_MAX: usize = 65_536;
 
 /// About what a record takes besides its key and values.
 const RECORD_OVERHEAD_BYTES: usize = 150;
+/// The same for a further sibling, and at most for an item besides its name and value.
+const SIBLING_OVERHEAD_BYTES: usize = 64;
+const ITEM_OVERHEAD_BYTES: usize = 96;
 
 /// The quotas, and how much of them this node holds.
 #[derive(Debug)]
 pub(crate) struct Quotas {
     accounts: Vec<Account>,
-    /// How many partitions the counts are of.
+    /// How many partitions the counts stand for.
     partitions: u64,
     walk: Option<Walk>,
     /// The version of the layout under which the last walk began, and when the next step or walk is due.
@@ -55,6 +60,13 @@ struct Account {
 struct Size {
     keys: u64,
     bytes: u64,
+}
+
+/// What a put adds.
+struct Growth {
+    /// Whether its key has no value yet.
+    is_new: bool,
+    bytes: usize,
 }
 
 #[derive(Debug, Default)]
@@ -82,7 +94,8 @@ impl Quotas {
         (self.walk, self.due_at) = (None, Time(0));
     }
 
-    /// Refuses a client's put that would exceed a quota. The arguments are those of `DiskAdmission::check_write`.
+    /// Refuses a client's value that would exceed a quota. The arguments are those of `DiskAdmission::check_write`.
+    /// Only its result says how much a map or a Redis key grows, so those pass here.
     pub(crate) fn check(
         &self,
         shared: &Shared,
@@ -91,16 +104,44 @@ impl Quotas {
         seen: &State,
     ) -> Result<(), Failure> {
         let (put, _) = write;
-        let Some(bytes) = put.bytes_added().filter(|_| !self.accounts.is_empty()) else { return Ok(()) };
+        let Some(value) = put.value.as_ref().filter(|_| !put.key.has_items()) else { return Ok(()) };
+        self.check_growth(shared, put, || {
+            let values = || local.dots().chain(seen.dots()).filter(|(_, payload)| payload.value.is_some());
+            let is_replaced = |dot| replaces(shared, write, seen, dot);
+            let is_sibling = values().next().is_some() && !values().any(|(dot, _)| is_replaced(dot));
+            let added = value.len() + if is_sibling { SIBLING_OVERHEAD_BYTES } else { 0 };
+            let replaced = local.value_bytes(is_replaced).max(seen.value_bytes(is_replaced));
+            Growth { is_new: values().next().is_none(), bytes: added.saturating_sub(replaced) }
+        })
+    }
+
+    /// The same for a put that turns the items `before` into `after`.
+    pub(crate) fn check_items(&self, shared: &Shared, put: &Put, before: &State, after: &State) -> Result<(), Failure> {
+        self.check_growth(shared, put, || {
+            let had = item_bytes(before);
+            Growth { is_new: had == 0, bytes: item_bytes(after).saturating_sub(had) }
+        })
+    }
+
+    /// The same for a map that a leader writes as the one value `whole` over `held`.
+    pub(crate) fn check_whole(&self, shared: &Shared, put: &Put, held: &State, whole: &Payload) -> Result<(), Failure> {
+        self.check_growth(shared, put, || {
+            let had = held.value_bytes(|_| true);
+            Growth { is_new: had == 0, bytes: whole.value.as_ref().map_or(0, Bytes::len).saturating_sub(had) }
+        })
+    }
+
+    fn check_growth(&self, shared: &Shared, put: &Put, growth: impl FnOnce() -> Growth) -> Result<(), Failure> {
+        if self.accounts.is_empty() || put.bytes_added().is_none() {
+            return Ok(());
+        }
         // A fallback cannot tell a new key from an overwrite.
         if !shared.is_primary(shared.partition_of(&put.key), shared.me()) {
             return Ok(());
         }
-        let bucket = put.key.bucket_name();
-        let is_new = local.dots().chain(seen.dots()).all(|(_, payload)| payload.value.is_none());
-        let replaced = |state: &State| state.value_bytes(|dot| replaces(shared, write, seen, dot));
+        let (bucket, Growth { is_new, bytes }) = (put.key.bucket_name(), growth());
         let overhead = if is_new { bucket.len() + put.key.key().len() + RECORD_OVERHEAD_BYTES } else { 0 };
-        let growth = (bytes + overhead).saturating_sub(replaced(local).max(replaced(seen))) as u64;
+        let growth = (bytes + overhead) as u64;
         let binds = |account: &&Account| account.patterns.is_none() || account.name.as_bytes() == put.user;
         for account in self.accounts.iter().filter(binds).filter(|account| account.covers(&bucket)) {
             let used = self.extrapolate(shared, account.used);
@@ -164,8 +205,7 @@ impl Quotas {
             return Ok(());
         }
         self.accounts.iter_mut().for_each(|account| account.used = account.walked);
-        let partitions = (0..shared.settings.cluster.partitions).map(PartitionId);
-        self.partitions = partitions.filter(|partition| shared.is_primary(*partition, shared.me())).count() as u64;
+        self.partitions = sample_size(shared);
         self.due_at = shared.now().plus(shared.settings.verify_interval_ms);
         Ok(())
     }
@@ -236,6 +276,22 @@ impl Size {
         self.keys = self.keys.saturating_add_signed(sign);
         self.bytes = self.bytes.saturating_add_signed(sign * i64::from(entry.bytes));
     }
+}
+
+/// The number of partitions that this node reads. One that joins or leaves has too few for a sample, and one large value
+/// among them would pass for hundreds. So while partitions move, it is at least the average, and the estimate is low.
+fn sample_size(shared: &Shared) -> u64 {
+    let partitions = (0..shared.settings.cluster.partitions).map(PartitionId);
+    let own = partitions.filter(|partition| shared.is_primary(*partition, shared.me())).count() as u64;
+    let Some(layout) = shared.layout.as_ref().filter(|layout| !layout.is_settled()) else { return own };
+    let copies = u64::from(layout.partitions) * u64::from(layout.replication_factor);
+    own.max(copies.checked_div(layout.members.len() as u64).unwrap_or(0))
+}
+
+/// About what the fields and counts of `state` take. All other items are like tombstones.
+fn item_bytes(state: &State) -> usize {
+    let bytes = |payload: &Payload| Some(payload.item()?.name.len() + payload.value.as_ref()?.len());
+    state.dots().filter_map(|(_, payload)| bytes(payload)).map(|bytes| bytes + ITEM_OVERHEAD_BYTES).sum()
 }
 
 /// Tombstones do not count, and neither do partitions that come or go.

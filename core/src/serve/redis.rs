@@ -110,13 +110,11 @@ fn run(
     let limits = shared.settings.cluster.limits;
     let context = Context { key: put.key.key(), user: &put.user, limits, interpreter: shared.settings.interpreter };
     let ran = transaction.write(before, author, context)?;
-    let nothing = State::default();
-    let write = (put, &nothing.context());
+    let Some(after) = &ran.state else { return Ok(ran) };
     if ran.has_grown {
-        replica.quotas.check(shared, write, held, &nothing)?;
+        replica.quotas.check_items(shared, put, before, after)?;
     }
-    if ran.state.is_some() {
-        replica.admission.check_write(shared, write, held, &nothing)?;
-    }
+    let nothing = State::default();
+    replica.admission.check_write(shared, (put, &nothing.context()), held, &nothing)?;
     Ok(ran)
 }

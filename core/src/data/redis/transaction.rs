@@ -68,7 +68,7 @@ pub(crate) struct Ran {
     pub(crate) replies: Vec<Frame>,
     /// `None` if it has changed nothing.
     pub(crate) state: Option<State>,
-    /// Whether the key is new or larger.
+    /// Whether the key is new, or has more bytes or more names.
     pub(crate) has_grown: bool,
 }
 
@@ -301,7 +301,9 @@ impl Transaction {
         let view = View::of(before, author.wall_ms);
         let mut draft = Draft::new(view.value.clone(), author.wall_ms, context.limits, author.actor != LEADER);
         let replies = self.run(&mut draft, context)?;
-        let has_grown = draft.value.as_ref().map(Value::size) > view.value.as_ref().map(Value::size);
+        let has_more =
+            |measure: fn(&Value) -> usize| draft.value.as_ref().map(measure) > view.value.as_ref().map(measure);
+        let has_grown = has_more(Value::size) || has_more(|value| value.fields.len());
         // `WATCH` must notice a key that has come and gone.
         let is_noticed = draft.has_written && author.actor == LEADER;
         let state = apply(before, &view, &draft, author).or_else(|| is_noticed.then(|| before.clone()));

@@ -71,7 +71,7 @@ impl Lead {
             );
         }
         let payload = verdict.and_then(|_| match put.intent {
-            Intent::Update => maps::led_payload(replica.shared, put, &local.record.state),
+            Intent::Update => maps::led_payload(replica, put, &local.record.state),
             _ => Ok(put.payload(replica.shared.wall_ms())),
         });
         match payload {
