@@ -135,8 +135,15 @@ impl Covered {
         before: impl IntoIterator<Item = (Dot, &'a Payload)>,
         after: &State,
     ) {
+        let mut last = None;
         for (dot, payload) in before.into_iter().filter(|(dot, _)| !after.shows(*dot)) {
-            self.keep(store, key, &AppliedPut::new(dot, payload));
+            // A state knows all items of an update or none, so one dedup record stands for them. With one for each,
+            // a thousand updates of a large map would push out the dedup records of all other keys.
+            let update = payload.item().map(|_| (dot.actor, payload.request));
+            if update.is_none() || update != last {
+                self.keep(store, key, &AppliedPut::new(dot, payload));
+            }
+            last = update;
         }
     }
 

@@ -241,3 +241,18 @@ fn a_provisional_is_looked_for_once_and_settled_when_its_dedup_record_arrives() 
     memory.keep(1);
     assert_eq!((settle(&mut memory), memory.covered.unrecorded.len()), (1, 0));
 }
+
+#[test]
+fn an_update_of_many_names_takes_the_space_of_one_put() {
+    let (mut memory, mut before) = (Memory::new(10), State::default());
+    memory.keep(1);
+    for n in 0..200 {
+        let item = Item { name: n.to_string().into(), update_hash: 7, part: Part::Field { time: 1 } };
+        let (request, kind) = (RequestId(2 + n / 100), Kind::Item(item.into()));
+        before.add(put(2 + n).dot, Payload { request, value: Some(Bytes::new()), expires_ms: None, kind });
+    }
+    memory.covered.remember(&mut memory.store, &key(), before.dots(), &State::default());
+    for request in (1..=3).map(RequestId) {
+        assert!(memory.covered.find(&memory.store, &key(), request).unwrap().is_some(), "{request:?}");
+    }
+}
