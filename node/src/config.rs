@@ -200,6 +200,7 @@ impl Config {
             replica_timeout_ms: self.replica_timeout_ms,
             gets_ask_all: self.gets_ask_all,
             in_flight_max: self.in_flight_max,
+            has_shares: self.security_dir.is_some(),
             default_ttl_ms: self.default_ttl_ms,
             buckets: self.buckets.clone(),
             serves_redis: !self.redis.is_empty(),

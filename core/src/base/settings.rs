@@ -34,6 +34,8 @@ pub struct Settings {
     /// About how many bytes of a partition are copied or deleted in one step.
     pub part_bytes: u32,
     pub in_flight_max: u32,
+    /// Whether the driver divides these among its users, and refuses what goes beyond them.
+    pub has_shares: bool,
     /// How long a node remembers the request id of a put whose value was covered.
     pub dedup_retention_ms: u64,
     /// After so many more covered puts, it may forget an id sooner.
@@ -92,6 +94,7 @@ impl Settings {
             joiner_timeout_ms: 60_000,
             part_bytes: 512 << 10,
             in_flight_max: 4_096,
+            has_shares: false,
             dedup_retention_ms: 3_600_000,
             dedup_retention_puts: 1 << 20,
             unknown_writers_max: 4_096,

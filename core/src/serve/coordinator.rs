@@ -142,9 +142,10 @@ impl Node {
     }
 
     /// Whether the node takes no further request: too many clients wait, or far too many operations
-    /// go on for the sake of a slow replica.
+    /// go on for the sake of a slow replica. With shares, each node limits its own clients, user by user.
+    /// A limit on all who wait here would let the forwards of one user take the places of the others.
     pub(crate) fn is_overloaded(&self) -> bool {
-        let most = self.shared.settings.in_flight_max as usize;
-        self.in_flight() >= most || self.operations() >= most.saturating_mul(ANSWERED_FACTOR)
+        let (most, has_shares) = (self.shared.settings.in_flight_max as usize, self.shared.settings.has_shares);
+        (self.in_flight() >= most && !has_shares) || self.operations() >= most.saturating_mul(ANSWERED_FACTOR)
     }
 }

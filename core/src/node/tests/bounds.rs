@@ -86,6 +86,25 @@ fn a_slow_replica_does_not_use_up_the_space_for_clients() {
 }
 
 #[test]
+fn forwards_do_not_use_up_the_shares_of_users() {
+    for (has_shares, taken) in [(false, 2), (true, 8)] {
+        let mut net = five();
+        let (owners, others) = net.owners();
+        for owner in &owners {
+            let settings = &mut net.nodes[*owner].shared.settings;
+            (settings.in_flight_max, settings.has_shares) = (2, has_shares);
+        }
+        net.unsynced.extend(&owners);
+        // The owner's own client comes when the forwards have reached the limit.
+        let askers = [others[0], others[1], owners[0]].into_iter().cycle();
+        (0..10).zip(askers).for_each(|(n, asker)| net.put(asker, n, put_of("v", n.into())));
+        owners.iter().for_each(|owner| net.sync(*owner));
+        assert!((0..taken).all(|n| net.replies[&n].is_ok()), "{:?}", net.replies);
+        assert!((taken..10).all(|n| net.replies[&n] == Err(Failure::Overloaded { in_flight: 2 })), "{:?}", net.replies);
+    }
+}
+
+#[test]
 fn invented_writers_stop_at_a_limit_and_the_key_stays_usable() {
     for counter in [0, 1] {
         let mut net = five();
