@@ -1,6 +1,6 @@
 //! Limits the client requests that are queued or in flight. They may have 256 MiB together.
 //! On a secured node, users have shares of their number and their bytes, and the records that they read count too.
-//! Watches count for none of this, and users have shares of their own of them.
+//! Watches count for none of this, and users have shares of their own of them. So do puts that wait for regions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,6 +24,7 @@ pub(super) struct Admission {
     requests: Shares,
     bytes: Shares,
     watches: Shares,
+    region_waits: Shares,
 }
 
 /// What one request holds. Dropping it gives that back.
@@ -38,7 +39,8 @@ pub struct Budget {
 impl Admission {
     pub(super) fn new(requests_max: usize) -> Admission {
         let (requests, bytes) = (Shares::new(requests_max, requests_max / 4), Shares::new(BYTES_MAX, BYTES_RESERVED));
-        Admission { used: Arc::default(), requests, bytes, watches: Shares::lasting(WATCHES_MAX) }
+        let (watches, region_waits) = (Shares::lasting(WATCHES_MAX), Shares::lasting(requests_max));
+        Admission { used: Arc::default(), requests, bytes, watches, region_waits }
     }
 
     /// Takes a place for a watch. Errors: its user has more than its share.
@@ -46,6 +48,11 @@ impl Admission {
         tenant
             .map(|tenant| self.watches.take(&tenant, 1).ok_or_else(|| over_share(&tenant.user, "watches")))
             .transpose()
+    }
+
+    /// The same for a put that will wait for other regions.
+    pub(super) fn take_region_wait(&self, tenant: &Tenant) -> Result<Lease, Failure> {
+        self.region_waits.take(tenant, 1).ok_or_else(|| over_share(&tenant.user, "waits for regions"))
     }
 
     /// Makes space for `request`. `None`: the node has none. Errors: its user has more than its share.

@@ -1,7 +1,7 @@
 //! Puts that wait for other regions. Such a put is an ordinary one, between two questions to the engine: whether these
 //! regions share its bucket, and then whether they have it.
 //!
-//! Invariant: a wrong name is refused before anything is written.
+//! Invariant: a wrong name, and a user with more than its share of such puts, are refused before anything is written.
 
 use std::time::Instant;
 
@@ -24,9 +24,10 @@ impl Handle {
         regions.truncate(REGIONS_MAX);
         let (began, is_retry) = (Instant::now(), put.is_retry);
         let mut wait = RegionWait { key: put.key.clone(), regions, holders: None, timeout_ms: put.timeout_ms };
-        self.wait_for_regions(wait.clone())
-            .await
-            .map_err(|failure| if is_retry { failure.of_retry() } else { failure })?;
+        let refusal = |failure: Failure| if is_retry { failure.of_retry() } else { failure };
+        let _place =
+            request.tenant().map(|tenant| self.admission.take_region_wait(tenant)).transpose().map_err(refusal)?;
+        self.wait_for_regions(wait.clone()).await.map_err(refusal)?;
         let reply = self.client(request, caller).await?;
         if wait.timeout_ms > 0 {
             wait.timeout_ms = wait.timeout_ms.saturating_sub(began.elapsed().as_millis() as u32).max(1);
@@ -40,5 +41,34 @@ impl Handle {
             Some(AdminReply::Delivered(outcome)) => outcome,
             _ => Err(Failure::ShuttingDown { maybe_applied: false }),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Poll, Waker};
+
+    use driftkv_core::effect::Put;
+    use driftkv_core::id::{Key, RequestId};
+    use driftkv_core::redis::Transaction;
+
+    use super::{Caller, Failure, Handle, Permitted, Request};
+    use crate::fairness::Tenant;
+
+    #[test]
+    fn a_user_whose_puts_wait_for_a_region_leaves_places_to_another() {
+        let (handle, _inbox) = Handle::with_in_flight_max(8);
+        let begin = |user: &str| {
+            let put = Put::of_transaction(Key::new("b", "k"), &Transaction::default(), RequestId(1));
+            let request = Permitted::of_tenant(Request::Put(put), Tenant { user: user.into(), user_count: 2 });
+            let mut call = Box::pin(handle.client_waiting_for(request, Caller::default(), vec!["east".to_owned()]));
+            (call.as_mut().poll(&mut Context::from_waker(Waker::noop())), call)
+        };
+        let mut waiting = Vec::from_iter((0..6).map(|_| begin("greedy")));
+        assert!(waiting.iter().all(|(outcome, _)| outcome.is_pending()));
+        assert!(matches!(begin("greedy").0, Poll::Ready(Err(Failure::OverShare(_)))));
+        assert!(begin("modest").0.is_pending());
+        waiting.pop();
+        assert!(begin("greedy").0.is_pending());
     }
 }

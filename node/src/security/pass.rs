@@ -90,6 +90,12 @@ impl Remote {
 }
 
 impl Permitted {
+    /// A request of a user. Tests use it in place of a call.
+    #[cfg(test)]
+    pub fn of_tenant(request: Request, tenant: Tenant) -> Permitted {
+        Permitted(request, Some(tenant))
+    }
+
     /// Whether it writes.
     pub fn is_put(&self) -> bool {
         matches!(self.0, Request::Put(_))
@@ -100,6 +106,11 @@ impl<T> Permitted<T> {
     /// The request.
     pub fn request(&self) -> &T {
         &self.0
+    }
+
+    /// Who sends it to a secured node.
+    pub fn tenant(&self) -> Option<&Tenant> {
+        self.1.as_ref()
     }
 
     /// The request, and who sends it to a secured node.
