@@ -138,13 +138,8 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     let ((handle, inbox), faults) =
         (Handle::with_in_flight_max(config.in_flight_max as usize), Faults::new(&config.name, config.allow_faults));
     let mut services = Services::start(ports, &config, &handle, faults.clone(), gate, security.clone()).await?;
-    let (node, store, syncer, lineage, _dir) = tokio::select! {
-        opened = opening::run(&config, clock, &services.opening) => opened?,
-        () = &mut stop => {
-            tracing::info!("stopped while opening the data");
-            return Ok(());
-        }
-    };
+    let opening = opening::run(&config, clock, &services.opening);
+    let Some((node, store, syncer, lineage, dir)) = unless_stopped(opening, &mut stop).await? else { return Ok(()) };
     contradictions::check(node.layout(), lineage.incarnation, &config)?;
     reloader.map_or(Ok(()), Reloader::follow).map_err(ServeError::Thread)?;
     lineage.begin().map_err(|error| dir_failed(&config, error))?;
@@ -153,6 +148,8 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
         client = %config.listen_client, peer = %config.listen_peer, admin = %config.listen_admin,
         metrics = %config.listen_metrics, index_bytes_max = config.index_bytes_max, "starting"
     );
+    let syncing = opening::sync_boot(syncer, dir, services.opening.clone());
+    let Some((syncer, _dir)) = unless_stopped(syncing, &mut stop).await? else { return Ok(()) };
     let place = Place::of(node.layout(), lineage.incarnation, &config);
     let identity = Arc::new(Identity::new(lineage.incarnation, node.process(), place, security));
     tokio::spawn(relocation::search(Arc::clone(&identity)));
@@ -186,6 +183,20 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
         End::Halted(why) => return Err(ServeError::Halted(why)),
     }
     Ok(())
+}
+
+/// The result of a step of the opening, or `None` if `stop` completes first.
+async fn unless_stopped<T>(
+    step: impl Future<Output = Result<T, ServeError>>,
+    stop: impl Future<Output = ()>,
+) -> Result<Option<T>, ServeError> {
+    tokio::select! {
+        outcome = step => outcome.map(Some),
+        () = stop => {
+            tracing::info!("stopped while opening the data");
+            Ok(None)
+        }
+    }
 }
 
 fn dir_failed(config: &Config, error: std::io::Error) -> DirError {

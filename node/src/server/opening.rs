@@ -78,6 +78,22 @@ pub(super) async fn run(
     opened
 }
 
+/// Makes the commit of the boot durable. On a full disk, that waits until somebody frees space, and `reported` says so.
+/// The thread holds the lock of `dir` for as long as it may write.
+pub(super) async fn sync_boot(
+    mut syncer: Syncer,
+    dir: DataDir,
+    reported: watch::Sender<Opening>,
+) -> Result<(Syncer, DataDir), ServeError> {
+    let (done, outcome) = oneshot::channel();
+    let life = move || {
+        let waits = || drop(reported.send_replace(Opening::UnderWay("the disk is full; free some space".to_owned())));
+        drop(done.send(syncer.sync_held(|| {}, waits).map(|_| (syncer, dir))));
+    };
+    std::thread::Builder::new().name("driftkv-open".to_owned()).spawn(life).map_err(ServeError::Thread)?;
+    Ok(outcome.await.map_err(|_| ServeError::Serve("the first sync ended without a result".to_owned()))??)
+}
+
 /// Opens the data. If it cannot serve and the flags allow it, puts it aside and begins without any.
 fn open_or_start_anew(config: &Config, clock: &Clock, progress: &Progress) -> Result<Opened, ServeError> {
     let why = match open(config, clock, progress) {
