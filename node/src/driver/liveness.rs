@@ -1,10 +1,10 @@
 //! Whether a loop still makes progress: that of the engine, or that of the sync thread. The liveness probe
 //! checks only the engine's, and readiness needs both.
-//! Invariant: a loop that waits is not stuck, however long it waits. It may wait for work or for
-//! the end of an injected pause.
+//! Invariant: a loop that waits for work or for the end of an injected pause is not stuck, however long it waits.
+//! One that is blocked by a full disk is stuck, but has no work under way, because a restart would not help it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// How long a loop may work on one batch or one sync. A loop that takes longer counts as stuck.
@@ -19,11 +19,12 @@ pub struct Liveness {
     /// The milliseconds from `start` to the beginning of the work, plus one. It is [`REST`] while
     /// the loop waits.
     since: Arc<AtomicU64>,
+    is_blocked: Arc<AtomicBool>,
 }
 
 impl Default for Liveness {
     fn default() -> Liveness {
-        Liveness { start: Instant::now(), since: Arc::new(AtomicU64::new(REST)) }
+        Liveness { start: Instant::now(), since: Arc::new(AtomicU64::new(REST)), is_blocked: Arc::default() }
     }
 }
 
@@ -32,7 +33,7 @@ impl Liveness {
     #[cfg(test)]
     pub fn stuck() -> Liveness {
         let start = Instant::now().checked_sub(STUCK_AFTER * 2).unwrap_or_else(Instant::now);
-        Liveness { start, since: Arc::new(AtomicU64::new(1)) }
+        Liveness { start, since: Arc::new(AtomicU64::new(1)), is_blocked: Arc::default() }
     }
 
     /// Makes a record from [`Liveness::stuck`] stuck again.
@@ -51,15 +52,20 @@ impl Liveness {
         self.since.store(REST, Ordering::Relaxed);
     }
 
+    /// Records whether the loop has waited too long for space on the disk.
+    pub fn set_blocked(&self, is_blocked: bool) {
+        self.is_blocked.store(is_blocked, Ordering::Relaxed);
+    }
+
     /// The piece of work that the loop is doing, or `None` while it waits. Pieces that began in
     /// different milliseconds have different numbers.
     pub fn work_under_way(&self) -> Option<u64> {
         Some(self.since.load(Ordering::Relaxed)).filter(|since| *since != REST)
     }
 
-    /// Whether the loop has worked on one batch for too long.
+    /// Whether the loop has worked on one batch for too long, or is blocked.
     pub fn is_stuck(&self) -> bool {
-        self.is_stuck_at(Instant::now())
+        self.is_blocked.load(Ordering::Relaxed) || self.is_stuck_at(Instant::now())
     }
 
     fn is_stuck_at(&self, now: Instant) -> bool {

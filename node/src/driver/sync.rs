@@ -12,7 +12,7 @@ use driftkv_core::id::CommitNo;
 use driftkv_core::store::StoreError;
 use tokio::sync::mpsc;
 
-use super::Liveness;
+use super::{Liveness, STUCK_AFTER};
 use crate::faults::Faults;
 use crate::metrics::Metrics;
 use crate::store::disk::Syncer;
@@ -58,10 +58,12 @@ impl Sync {
                                 liveness.work();
                             },
                             || {
-                                liveness.rest();
+                                // Replies wait for this commit, so clients must go to other nodes.
+                                liveness.set_blocked(began.elapsed() > STUCK_AFTER);
                                 liveness.work();
                             },
                         )?;
+                        liveness.set_blocked(false);
                         metrics.synced(syncer.last(), began.elapsed());
                         let _ = finished.blocking_send(commit);
                     }
