@@ -44,7 +44,7 @@ pub enum Headroom {
     Short {
         /// How many bytes of records are still certain to fit.
         reserved: u64,
-        /// How many bytes the disk had free.
+        /// How many bytes the disk had free. It is 0 if a quota keeps the log from them.
         free: u64,
     },
 }

@@ -66,7 +66,7 @@ impl Writer {
             if self.compaction.is_none() && std::mem::take(&mut self.has_changed) {
                 self.mark_damaged_segments()?;
                 let is_short = self.space.spares.len() < SPARES_MIN && self.reserved() < self.space.segment_bytes / 2;
-                let lacking = u128::from(limit.saturating_sub(self.shared.disk.free().saturating_sub(limit)));
+                let lacking = u128::from(limit.saturating_sub(self.usable_bytes().saturating_sub(limit)));
                 let pressure = (lacking * u128::from(WHOLE)).div_ceil(limit.max(1).into()) as u64;
                 self.choose(if is_short { Need::Now } else { Need::Pressure(pressure) })?;
             }

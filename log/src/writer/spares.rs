@@ -115,12 +115,19 @@ impl Writer {
         }
     }
 
+    /// The free bytes of the disk. None count if it has refused a spare for which it claims to have ample space, as it
+    /// does under a quota.
+    pub(super) fn usable_bytes(&self) -> u64 {
+        let free = self.shared.disk.free();
+        if self.space.spares.len() < SPARES_MIN && free >= 2 * self.space.segment_bytes { 0 } else { free }
+    }
+
     pub(super) fn publish_space(&self) {
         let Space { spares, is_starved, is_wanting, .. } = &self.space;
         let is_short = *is_starved || *is_wanting || spares.len() < SPARES_MIN;
         let (reserved, short_at) = match is_short {
             true if *is_starved => (0, Some(0)),
-            _ => (self.reserved(), is_short.then(|| self.shared.disk.free())),
+            _ => (self.reserved(), is_short.then(|| self.usable_bytes())),
         };
         let mut reservation = lock(&self.shared.reservation);
         (reservation.reserved, reservation.short_at) = (reserved, short_at);

@@ -55,7 +55,7 @@ pub enum End {
 
 /// The parts that an engine is made of.
 pub struct Parts {
-    /// The opened node. Its first commit is not durable yet.
+    /// The opened node.
     pub node: Node,
     /// The engine's half of the store.
     pub store: DiskStore,
@@ -293,10 +293,6 @@ impl Engine {
     /// Tells core how much space is left, if there is a newer look at the volume.
     fn look_at_disk(&mut self) {
         let Some(Space { free, limit, .. }) = self.volume.take_update() else { return };
-        self.judge_disk(free, limit);
-    }
-
-    fn judge_disk(&mut self, free: u64, limit: u64) {
         let was_full = self.node.admission().is_full();
         // The look did not see what is still to be written.
         self.node.look_at_disk(free.saturating_sub(self.store.unsynced_bytes() as u64), limit);
@@ -311,14 +307,13 @@ impl Engine {
 
     /// Tells core how much the log still takes, if the disk has refused it more space.
     fn look_at_log(&mut self, headroom: Headroom) {
-        let Headroom::Short { reserved, free } = headroom else { return self.node.look_at_log(u64::MAX) };
+        let (reserved, free) = match headroom {
+            Headroom::Short { reserved, free } => (reserved, Some(free)),
+            Headroom::Reserved | Headroom::Wanted { .. } => (u64::MAX, None),
+        };
         self.node.look_at_log(reserved);
-        // The last look at the volume may be a second old.
-        if let Some((_, space)) =
-            self.volume.space().filter(|(_, space)| free < space.free && !self.node.admission().is_full())
-        {
-            self.judge_disk(free, space.limit);
-        }
+        self.volume.cap(free);
+        self.look_at_disk();
     }
 
     /// Tells core how much memory the index takes.

@@ -53,6 +53,14 @@ struct State {
     space: Space,
     /// Whether the engine has not seen the last look yet.
     is_new: bool,
+    /// The most bytes that count as free, while the disk refuses the log more space.
+    cap: Option<u64>,
+}
+
+impl State {
+    fn capped(&self) -> Space {
+        Space { free: self.space.free.min(self.cap.unwrap_or(u64::MAX)), ..self.space }
+    }
 }
 
 /// The size and the free bytes of the volume with `path`. Without inodes for new files, no byte counts
@@ -130,7 +138,7 @@ impl Volume {
 
     /// The data directory and its volume, or `None` if it is not watched.
     pub fn space(&self) -> Option<(&Path, Space)> {
-        Some((self.0.path.get()?, self.state().space))
+        Some((self.0.path.get()?, self.state().capped()))
     }
 
     /// Whether the node refuses puts.
@@ -141,7 +149,15 @@ impl Volume {
     /// The result of the last look, if this was not asked before.
     pub fn take_update(&self) -> Option<Space> {
         let mut state = self.state();
-        std::mem::take(&mut state.is_new).then_some(state.space)
+        std::mem::take(&mut state.is_new).then_some(state.capped())
+    }
+
+    /// Notes how many bytes were free when the disk refused the log more space, or `None` if it does not refuse. The
+    /// last look may be a second old, and no look sees a quota.
+    pub fn cap(&self, free: Option<u64>) {
+        let mut state = self.state();
+        state.is_new |= free.is_some_and(|free| free < state.capped().free);
+        state.cap = free;
     }
 
     /// Has the next look done at once.

@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::process::Command;
+use std::time::Duration;
 
 use driftkv_core::store::{Space, Store};
 use driftkv_harness::cluster::{Cluster, eventually, unpack};
+use driftkv_harness::http::{Http, Version};
 use driftkv_harness::mounts::{Kind, Volume};
 use driftkv_harness::numbered::Keys;
 use driftkv_node::store::dir::DataDir;
 use driftkv_node::store::disk;
 use driftkv_proto::client::GetOptions;
-use driftkv_proto::v1::ErrorCode;
+use driftkv_proto::v1::{ErrorCode, StatusRequest};
 use rand::seq::SliceRandom;
 
 use super::{restart, start_on};
@@ -29,6 +31,10 @@ mounting!(tmpfs:
     deletes_whose_garbage_is_spread_thinly_do_not_end_a_full_node(),
     overwrites_are_not_refused_for_garbage(),
     a_large_put_that_meets_a_volume_which_has_just_filled_up_is_refused_and_reads_go_on(),
+);
+mounting!(snapshots_and_quotas:
+    a_node_that_cannot_commit_is_not_ready_and_its_start_waits_for_space(),
+    puts_leave_the_reserved_space_to_deletes_under_a_quota(),
 );
 
 async fn is_full(cluster: &Cluster) {
@@ -169,4 +175,63 @@ async fn a_large_put_that_meets_a_volume_which_has_just_filled_up_is_refused_and
     let refused = Keys::of("large", 1_000_000).put(&client, 0, 0).await.unwrap_err();
     assert_eq!((refused.code, refused.maybe_applied), (ErrorCode::DiskFull, false), "{refused}");
     KEYS.check_all(&client, 0..5, 0).await;
+}
+
+/// Runs the tool `btrfs` in the volume.
+fn btrfs(volume: &Volume, arguments: &str) {
+    let status = Command::new("btrfs").arg("-q").args(arguments.split(' ')).current_dir(&volume.path).status();
+    assert!(status.unwrap().success(), "btrfs {arguments}");
+}
+
+/// The snapshot holds the blocks of the spares and the ballast, so the log cannot make any space.
+async fn a_node_that_cannot_commit_is_not_ready_and_its_start_waits_for_space() {
+    let Some(volume) = Volume::new(Kind::Btrfs, None) else { return };
+    let mut cluster = start_on(&volume, alone()).await;
+    let client = cluster.client(0).once();
+    KEYS.put_all(&client, 0..5, 0).await;
+    btrfs(&volume, "subvolume snapshot -r . snapshot");
+    let hog = volume.hog();
+    let waits = async || {
+        let _ = tokio::time::timeout(Duration::from_secs(1), KEYS.delete(&client, 0)).await;
+        cluster.nodes[0].log().contains("a commit waits for room").then_some(())
+    };
+    eventually("a delete waits for space", waits).await;
+    let is_unready = async || {
+        let mut probe = Http::open(cluster.nodes[0].metrics, Version::HTTP_11).await;
+        (probe.send("GET /readyz", &[], "").await.status == 503).then_some(())
+    };
+    eventually("the node is not ready", is_unready).await;
+
+    for is_stopped in [true, false] {
+        let node = &mut cluster.nodes[0];
+        node.kill();
+        node.start();
+        let says_why = async || {
+            let refusal = node.operator().status(StatusRequest {}).await.err()?;
+            refusal.message().contains("the disk is full").then_some(())
+        };
+        eventually("the start says why it waits", says_why).await;
+        assert!(!is_stopped || node.stop().success());
+    }
+    drop(hog);
+    volume.free();
+    cluster.all_serve().await;
+    KEYS.check_all(&cluster.client(0), 1..5, 0).await;
+}
+
+/// The volume reports most of its space as free.
+async fn puts_leave_the_reserved_space_to_deletes_under_a_quota() {
+    let Some(volume) = Volume::new(Kind::Btrfs, None) else { return };
+    btrfs(&volume, "quota enable .");
+    btrfs(&volume, "qgroup limit 8M .");
+    let cluster = start_on(&volume, alone()).await;
+    let (client, mut count) = (cluster.client(0).once(), 0);
+    while KEYS.put(&client, count, 0).await.inspect_err(|error| assert_eq!(error.code, ErrorCode::DiskFull)).is_ok() {
+        count += 1;
+    }
+    is_full(&cluster).await;
+    let deleted = delete(&cluster, KEYS, 0..count / 2).await;
+    assert!(deleted.len() >= 25, "reserved space takes deletes, but took {}", deleted.len());
+    check(&cluster, KEYS, count, &deleted).await;
+    eventually("puts are taken again", async || KEYS.put(&client, count, 0).await.ok()).await;
 }
