@@ -172,6 +172,9 @@ pub fn check(layout: &Layout, status: &StatusReply) -> Result<(), Failure> {
     let needs = flags(layout.mode(), layout.partitions, layout.replication_factor);
     let (why, hint) = if status.moves.is_none() {
         (format!("it runs release {}, whose members cannot change", status.version), "Upgrade it.")
+    } else if layout.regions.is_some() && status.store.is_none() {
+        let why = format!("it runs release {}, and the cluster has declared regions, now or earlier", status.version);
+        (why, "Upgrade it. Such a cluster can go back to that release only with a backup or an export.")
     } else if !status.cluster_id.is_empty() && status.cluster_id != layout.cluster_id {
         ("it belongs to another cluster".to_owned(), "Name another node, or start one with an empty directory.")
     } else if !matches!(status.state(), NodeState::Empty | NodeState::Retired) {
@@ -228,4 +231,19 @@ pub async fn wait_until_empty(at: &AdminEndpoint, old: u64) -> Result<u64, Failu
 
 async fn status(at: &AdminEndpoint) -> Result<StatusReply, Failure> {
     Ok(admin::ask(at, |mut client| async move { client.status(StatusRequest {}).await }).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Layout, NodeState, StatusReply, check};
+
+    #[test]
+    fn a_node_of_0_3_0_cannot_join_a_cluster_that_has_ever_declared_regions() {
+        let state = NodeState::Empty.to_string();
+        let old = StatusReply { state, moves: Some(Default::default()), ..StatusReply::default() };
+        let new = StatusReply { store: Some(Default::default()), ..old.clone() };
+        let (plain, declared) = (Layout::default(), Layout { regions: Some(Default::default()), ..Layout::default() });
+        let may_join = [(&plain, &old), (&declared, &new), (&declared, &old)].map(|(to, node)| check(to, node).is_ok());
+        assert_eq!(may_join, [true, true, false]);
+    }
 }
