@@ -306,7 +306,7 @@ impl Observer for Regions {
     }
 
     fn on_damaged_discarded(&mut self, _: PartitionId, entry: &Entry, is_healed: bool) {
-        if !is_healed && !self.partners.is_empty() {
+        if !is_healed && self.partners.values().any(|partner| partner.labels.contains(&entry.id.label)) {
             self.upkeep.want(entry.id);
         }
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use driftkv_harness::cluster::{Cluster, NodeProcess, Shape, eventually};
 use driftkv_harness::numbered::{Keys, overwriting};
+use driftkv_harness::regions;
 use driftkv_harness::segments::{self, Segment};
 use driftkv_proto::client::GetOptions;
 use driftkv_proto::error::KvError;
@@ -212,4 +213,30 @@ async fn scrubbing_notices_a_deleted_segment() {
 #[tokio::test]
 async fn scrubbing_notices_a_deleted_anchor() {
     noticed(|node, _| fs::remove_file(node.data.join("log/anchor")).map(|()| "anchor".to_owned()).unwrap()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shared_keys_heal_from_another_region_however_many_others_are_lost() {
+    let (mut clusters, _link) = regions::start(&scrubbed(alone()), "shared").await;
+    let (client, keys) = (clusters[0].client(0), Vec::from_iter((0..30).map(|number| format!("key-{number}"))));
+    for key in &keys {
+        client.put("shared", key.clone(), "IN-BOTH-REGIONS", overwriting()).await.unwrap();
+    }
+    Keys::of("ONLY-HERE", 10).put_all(&client, 0..2_500, 0).await;
+    regions::delivered(&clusters).await;
+    seal(&clusters[0]).await;
+    clusters[1].nodes[0].kill();
+    let node = &mut clusters[0].nodes[0];
+    assert!(node.stop().success());
+    let damaged = [flip(node, "IN-BOTH-REGIONS"), flip(node, "ONLY-HERE")].concat();
+    node.start();
+    are_compacted(&damaged).await;
+    let is_lost = async || (node.status().await?.store?.keys_lost == 2_530).then_some(());
+    eventually("no key has a good copy in this region", is_lost).await;
+
+    clusters[1].nodes[0].start();
+    for key in keys {
+        let read = async || client.once().get("shared", key.clone(), GetOptions::default()).await.ok();
+        assert_eq!(eventually("the key heals", read).await.siblings[0].value, "IN-BOTH-REGIONS");
+    }
 }

@@ -48,6 +48,8 @@ pub(in crate::repair::regions) struct Upkeep {
     verified_ms: Option<u64>,
     /// The damaged records that were replaced by less than they may have held, and how often each was asked for.
     wanted: BTreeMap<RecordId, u32>,
+    /// The lost record with which the next question begins, so that those which never heal keep no others waiting.
+    lost_cursor: RecordId,
 }
 
 impl Upkeep {
@@ -169,7 +171,11 @@ impl Upkeep {
     }
 
     fn ask_for_lost(&mut self, partners: &BTreeMap<RegionId, Partner>, shared: &mut Shared, healing: &Healing) {
-        let ids: Vec<RecordId> = healing.lost().take(WANTED_MAX).chain(self.wanted.keys().copied()).collect();
+        let is_shared = |id: &RecordId| partners.values().any(|partner| partner.labels.contains(&id.label));
+        let cursor = self.lost_cursor;
+        let mut lost = healing.lost().filter(|id| *id >= cursor && is_shared(id));
+        let ids: Vec<RecordId> = lost.by_ref().take(WANTED_MAX).chain(self.wanted.keys().copied()).collect();
+        self.lost_cursor = lost.next().unwrap_or_default();
         for partner in partners.values().filter(|_| !planted(Bug::LostRecordNotFetched)) {
             let positions: Vec<u64> =
                 ids.iter().filter(|id| partner.labels.contains(&id.label)).map(|id| id.position).collect();
