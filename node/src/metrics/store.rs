@@ -51,8 +51,8 @@ impl Figures {
 
         let found = [("live", stats.damaged_live), ("dead", stats.damaged_dead), ("metadata", stats.damaged_metadata)];
         registry.register("damage_found", "Damaged places of the log", counters("kind", &found));
-        let Forgotten { hints, dedup_records } = Forgotten::of(stats);
-        let lost = [("hint", hints), ("deduplication", dedup_records)];
+        let Forgotten { hints, dedup_records, pending_keys } = Forgotten::of(stats);
+        let lost = [("hint", hints), ("deduplication", dedup_records), ("backlog", pending_keys)];
         registry.register("lost_records", "Damaged records that no other node has", counters("kind", &lost));
     }
 }

@@ -70,7 +70,7 @@ fn snapshot(status: Option<Status>) -> Snapshot {
     let space = Space { total: 1_000, free: 60, limit: 100, needed: 112, is_full: true };
     let disk = Some(("/data".to_owned(), space));
     let stats =
-        Stats { live_bytes: 70, garbage_bytes: 30, damaged_dead: 2, forgotten: [6, 0, 0, 0], ..Stats::default() };
+        Stats { live_bytes: 70, garbage_bytes: 30, damaged_dead: 2, forgotten: [6, 0, 0, 7], ..Stats::default() };
     Snapshot {
         store: Figures { stats, last_scrub: Some(UNIX_EPOCH + Duration::from_secs(9)), aside_bytes: 0 },
         is_ready: true,
@@ -216,6 +216,7 @@ fn a_page_says_what_was_recorded() {
         "driftkv_damage_found_total{kind=\"dead\"} 2",
         "driftkv_damage_found_total{kind=\"live\"} 0",
         "driftkv_lost_records_total{kind=\"deduplication\"} 6",
+        "driftkv_lost_records_total{kind=\"backlog\"} 7",
         "driftkv_damage_resolved_total{result=\"merged\"} 1",
         "driftkv_damaged_keys{state=\"healing\"} 3",
         "driftkv_damaged_keys{state=\"lost\"} 2",

@@ -86,13 +86,15 @@ pub struct Forgotten {
     pub hints: u64,
     /// Those by which retries are recognised.
     pub dedup_records: u64,
+    /// The entries of the backlogs of regions.
+    pub pending_keys: u64,
 }
 
 impl Forgotten {
     /// Takes them from the figures of the log.
     pub fn of(stats: &Stats) -> Forgotten {
-        let [dedup_records, _, hints, _] = stats.forgotten;
-        Forgotten { hints, dedup_records }
+        let [dedup_records, _, hints, pending_keys] = stats.forgotten;
+        Forgotten { hints, dedup_records, pending_keys }
     }
 }
 
@@ -266,8 +268,7 @@ impl Store for DiskStore {
     }
 
     fn lost_pending_keys(&self) -> u64 {
-        let [.., pending_keys] = self.log.reader().stats().forgotten;
-        pending_keys
+        Forgotten::of(&self.log.reader().stats()).pending_keys
     }
 
     fn discard(&mut self, id: RecordId) {
