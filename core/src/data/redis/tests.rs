@@ -203,6 +203,17 @@ proptest! {
 }
 
 #[test]
+fn a_concurrent_delete_that_lowers_a_count_changes_the_version() {
+    let run =
+        |before: &State, line, writer| write(before, &Transaction::of(step(line)), writer, START_MS).state.unwrap();
+    let one = run(&State::default(), "INCR k", 1);
+    let (two, mut merged) = (run(&one, "INCR k", 1), run(&one, "DEL k", 2));
+    merged.merge(&two);
+    let [before, after] = [two, merged].map(|state| read(&state, false, START_MS));
+    assert!(before.value != after.value && before.version != after.version);
+}
+
+#[test]
 fn a_pattern_knows_classes_and_escapes() {
     let fits = |pattern: &str, text: &str| Pattern::new(pattern.as_bytes()).unwrap().matches(text.as_bytes());
     assert!(fits("[c-a]x[^b]\\*[\\]]", "bxa*]") && fits("[ab", "b") && fits("a\\", "a\\"));

@@ -103,6 +103,7 @@ impl View {
     }
 
     /// A hash of the dots that show and of the deadline. Writing the same value again gives another one.
+    /// The numbers count too, because a baseline changes one without a new dot that shows.
     pub(super) fn version(&self) -> u128 {
         let Some(value) = &self.value else { return 0 };
         let mut bytes = BytesMut::with_capacity(8 + 32 * self.shown.len());
@@ -111,6 +112,7 @@ impl View {
             put_actor(&mut bytes, dot.actor);
             bytes.put_u64(dot.counter);
         }
+        value.fields.values().filter_map(|field| integer(field)).for_each(|number| bytes.put_i64(number));
         XxHash3_64::oneshot(&bytes).into()
     }
 
