@@ -156,7 +156,6 @@ impl Plan {
     }
 
     /// The data directory.
-    #[cfg(feature = "secure")]
     pub fn data(&self) -> &Path {
         &self.data
     }
