@@ -212,8 +212,9 @@ func fromStatus(address string, err error, trailer metadata.MD, wasSent bool) *E
 		e.Code = ErrTooLarge
 	case codes.Unimplemented:
 		// Some proxies say 404 while they find no node. gRPC gives that the code of an unknown call.
+		// It may also replace a page of 502 which the proxy lacks, so a node may have had the write.
 		if strings.Contains(failure.Message(), "HTTP status code received from server: 404") {
-			e.transport = codes.Unavailable
+			e.transport, e.MaybeApplied = codes.Unavailable, wasSent
 			e.Message = address + ": a proxy or another web server answers with the HTTP status 404"
 			break
 		}

@@ -148,7 +148,7 @@ func TestAProxyWithoutARouteIsNotTakenForOldNodes(t *testing.T) {
 	_, failure := unary(t.Context(), attempt{}.on(conn), conn.kv.Watch, &pb.WatchRequest{})
 	equal(t, "names the status", strings.HasSuffix(failure.Message, "HTTP status 404"), true)
 	equal(t, "ends a watch", new(watcher).isFinal(failure, time.Now()), false)
-	equal(t, "may have been applied", failure.MaybeApplied, false)
+	equal(t, "may have been applied", failure.MaybeApplied, true)
 }
 
 func TestWhatEndsAWatchWithAnError(t *testing.T) {

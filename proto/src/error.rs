@@ -211,7 +211,8 @@ pub fn from_status(status: &Status, put_sent: bool) -> KvError {
 }
 
 /// The error for a response that is HTTP but not gRPC. Proxies send these while they find no node, and some then say
-/// 404. tonic takes such a page for a malformed message, and names the HTTP status only in its text.
+/// 404. That may also replace a page of 502 which the proxy lacks, so a node may have had the put.
+/// tonic takes such a page for a malformed message, and names the HTTP status only in its text.
 fn error_page(status: &Status, put_sent: bool) -> Option<KvError> {
     let marks = ["while receiving response with status: ", "mapped from HTTP status code "];
     let (_, http_status) = marks.into_iter().find_map(|mark| status.message().split_once(mark))?;
@@ -219,8 +220,9 @@ fn error_page(status: &Status, put_sent: bool) -> Option<KvError> {
         "200" => return None,
         "401" => (Code::Unauthenticated, false),
         "403" => (Code::PermissionDenied, false),
-        "404" => (Code::Unavailable, false),
-        _ => (Code::Unavailable, true),
+        "404" | "408" | "429" => (Code::Unavailable, true),
+        other if other.starts_with('5') => (Code::Unavailable, true),
+        _ => (Code::Internal, true),
     };
     let message = format!("a proxy or another web server answers with the HTTP status {http_status}");
     Some(KvError::no_answer(code, message, put_sent && was_passed_on))

@@ -60,7 +60,7 @@ def test_a_proxy_that_has_no_route_for_a_while_is_not_taken_for_old_nodes() -> N
     no_route = from_status("a:1", StatusCode.UNIMPLEMENTED, details, ())
     script = Script(shows(b"a"), *[no_route] * 100, shows(b"b"))
     assert states(script, 2) == [b"a", b"b"]
-    assert not no_route.maybe_applied
+    assert no_route.maybe_applied
 
 
 @pytest.mark.parametrize(("refusal", "words"), [(OLD, r"upgrade .* 0\.4\.0"), (STRANGER, "who")])

@@ -42,6 +42,7 @@ _UNCONNECTED = (
     "errors resolving",
 )
 # Some proxies say this while they find no node. gRPC gives it the code of an unknown call.
+# It may also replace a page of 502 which the proxy lacks, so a node may have had the write.
 _NOT_FOUND = "Received http2 header with status: 404"
 
 
@@ -112,7 +113,7 @@ def from_status(
     details = unquote(details) if details else code.name
     if code is StatusCode.UNIMPLEMENTED and _NOT_FOUND in details:
         problem = "a proxy or another web server answers with the HTTP status 404"
-        return Failure(errors.NoAnswer, f"no answer from {address}: {problem}")
+        return Failure(errors.NoAnswer, f"no answer from {address}: {problem}", maybe_applied=True)
     if code is StatusCode.UNIMPLEMENTED:
         advice = "check that it is a client port, and upgrade the nodes"
         return Failure(errors.Unsupported, f"{address} does not know this call; {advice}")

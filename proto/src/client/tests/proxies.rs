@@ -64,12 +64,20 @@ async fn a_watcher_outlasts_the_error_pages_of_a_proxy() {
 }
 
 #[tokio::test]
-async fn after_an_error_page_a_put_is_repeated_and_says_so_if_a_node_may_have_it() {
-    for (page, is_retry) in [((502, PAGE), true), ((404, PAGE), false), ((404, ""), false)] {
+async fn after_an_error_page_a_put_is_repeated_as_a_retry() {
+    for page in [(502, PAGE), (404, PAGE), (404, ""), (429, PAGE)] {
         let (client, fake) = behind(&[page]).await;
         put(&client).await.unwrap();
-        assert_eq!(retries(&fake), [is_retry], "{page:?}");
+        assert_eq!(retries(&fake), [true], "{page:?}");
     }
+}
+
+#[tokio::test]
+async fn a_put_that_is_too_large_for_a_proxy_is_not_sent_again() {
+    let (client, fake) = behind(&[(413, PAGE)]).await;
+    let error = put(&client).await.unwrap_err();
+    assert!(error.message.contains("the HTTP status 413"), "{error}");
+    assert!(retries(&fake).is_empty());
 }
 
 #[tokio::test]
