@@ -109,7 +109,7 @@ fn follow(
     Ok(Decision::Follow(Box::new(credentials.map_err(unusable)?)))
 }
 
-/// `spec` without its quotas, unless the nodes can read them. While no node answers, `last` says whether they can.
+/// `spec` without its quotas, unless the nodes can read them. While that is not known, `last` says it.
 pub(super) fn readable(
     mut spec: SecuritySpec,
     last: Option<&ClusterCredentials>,

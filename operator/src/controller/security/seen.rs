@@ -25,7 +25,7 @@ pub(super) struct Seen<'a> {
     pub(super) is_mounted: bool,
     /// The newest layout that a node has shown.
     pub(super) layout: Option<&'a Layout>,
-    /// Whether all nodes that answer can read the quotas of users. `None`: no node answers.
+    /// Whether all nodes can read the quotas of users. `None`: that is not known.
     pub(super) knows_quotas: Option<bool>,
     /// The names of its other regions. `None`: a member that did not answer may have a newer layout, with more of them.
     pub(super) regions: Option<BTreeSet<String>>,
@@ -69,9 +69,12 @@ impl<'a> Seen<'a> {
     }
 }
 
-/// Release 0.3.0 is the only one that has a folder and no quotas.
+/// Release 0.3.0 is the only one that has a folder and no quotas. A silent pod is judged by one with the same image.
 fn knows_quotas(observed: &Observed) -> Option<bool> {
-    observed.nodes.values().map(|node| !node.version.starts_with("0.3.")).min()
+    let all_know = observed.nodes.values().map(|node| !node.version.starts_with("0.3.")).min()?;
+    let answering = || observed.pods.values().filter(|pod| observed.nodes.contains_key(&pod.ordinal));
+    let are_images_known = observed.pods.values().all(|pod| answering().any(|other| other.image == pod.image));
+    (!all_know || are_images_known).then_some(all_know)
 }
 
 fn regions(observed: &Observed) -> Option<BTreeSet<String>> {

@@ -269,6 +269,17 @@ fn a_quota_waits_for_nodes_that_can_read_it_and_holds_up_no_revocation() {
 }
 
 #[test]
+fn a_first_quota_waits_for_a_silent_pod_only_if_no_other_has_its_image() {
+    let mut world = World::new(json!({}));
+    world.cluster = cluster(json!({"users": [{"name": "shop", "maxKeys": 5}]}));
+    let quota = |world: &World| world.next(Some(&world.seen()), NOW).users()[0].max_keys;
+    world.stop(2);
+    assert_eq!(quota(&world), Some(5));
+    world.observed.pods.get_mut(&2).unwrap().image = Some("driftkv:older".to_owned());
+    assert_eq!(quota(&world), None);
+}
+
+#[test]
 fn a_refused_template_degrades_the_cluster_and_hides_nothing_about_its_security() {
     let mut world = World::new(json!({}));
     world.cluster = cluster(json!({"users": []}));
