@@ -25,8 +25,8 @@ pub(super) struct Block {
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     key: Option<Watched>,
-    /// The error of a `WATCH` that has failed.
-    refusal: Option<Frame>,
+    /// The first `WATCH` that has failed, as its first key and its error.
+    refusal: Option<(Option<Bytes>, Frame)>,
 }
 
 /// The one key that `WATCH` has named, and the version that it had.
@@ -112,7 +112,7 @@ impl Session {
         if block.is_spoilt {
             return Err(abort("of previous errors"));
         }
-        if let Some(Frame::Error(error)) = watch.refusal {
+        if let Some((_, Frame::Error(error))) = watch.refusal {
             return Err(abort(&format!("its WATCH has failed: {}", reason(&error))));
         }
         for words in block.commands {
@@ -146,7 +146,11 @@ impl Session {
     }
 
     pub(super) async fn watch(&mut self, keys: &[Bytes]) -> Result<Frame, Frame> {
-        self.watch_key(keys).await.inspect_err(|error| self.watch.refusal = Some(error.clone()))
+        let outcome = self.watch_key(keys).await;
+        if let Err(error) = &outcome {
+            self.watch.refusal.get_or_insert_with(|| (keys.first().cloned(), error.clone()));
+        }
+        outcome
     }
 
     async fn watch_key(&mut self, keys: &[Bytes]) -> Result<Frame, Frame> {
@@ -163,9 +167,9 @@ impl Session {
         if let Some(key) = keys.first().filter(|_| self.watch.key.is_none()) {
             let (began, read) = (Instant::now(), self.store()?.read(key).await?);
             let (version, missing_since) = (read.version, read.value.is_none().then_some(began));
+            self.watch.key = Some(Watched { database: self.database, key: key.clone(), version, missing_since });
             // A client that has seen a refusal begins anew without `UNWATCH`.
-            let key = Some(Watched { database: self.database, key: key.clone(), version, missing_since });
-            self.watch = Watch { key, refusal: None };
+            self.watch.refusal.take_if(|(refused, _)| refused.as_ref() == Some(key));
         }
         Ok(Frame::OK)
     }

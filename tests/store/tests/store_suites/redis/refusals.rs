@@ -21,6 +21,8 @@ async fn a_refused_second_key_aborts_the_block_and_a_new_watch_begins_anew() {
     let mut connection = connect(&cluster, 0).await;
     expect(&mut connection, &[("WATCH n", "OK"), ("WATCH m", "ERR*"), ("WATCH n", "OK")]).await;
     expect(&mut connection, &[("MULTI", "OK"), ("INCR n", "QUEUED"), ("EXEC", ABORTED)]).await;
+    expect(&mut connection, &[("WATCH m o", "ERR*"), ("WATCH n", "OK")]).await;
+    expect(&mut connection, &[("MULTI", "OK"), ("INCR n", "QUEUED"), ("EXEC", ABORTED)]).await;
     expect(&mut connection, &[("WATCH n m", "ERR*"), ("WATCH n", "OK")]).await;
     expect(&mut connection, &[("MULTI", "OK"), ("INCR n", "QUEUED"), ("EXEC", "[1]")]).await;
 }
