@@ -45,6 +45,7 @@ pub use admission::Budget;
 use admission::{Admission, reply_bytes};
 pub use engine::{End, Engine, Parts};
 pub use liveness::{Liveness, STUCK_AFTER};
+pub(crate) use watchdog::Watchdog;
 use watchers::Watcher;
 
 /// How many jobs may wait for the engine.

@@ -16,7 +16,7 @@ const TICK: Duration = Duration::from_secs(1);
 const END_AFTER: u32 = 120;
 
 /// Keeps the watchdog alive. Dropping it ends the thread.
-pub(super) struct Watchdog {
+pub(crate) struct Watchdog {
     _life: SyncSender<()>,
 }
 
@@ -24,7 +24,7 @@ impl Watchdog {
     /// Watches the engine's loop and the sync thread, which share one store.
     ///
     /// Errors: the system cannot start another thread.
-    pub(super) fn start(engine: Liveness, syncing: Liveness) -> std::io::Result<Watchdog> {
+    pub(crate) fn start(engine: Liveness, syncing: Liveness) -> std::io::Result<Watchdog> {
         let (life, ended) = sync_channel(0);
         let loops = [Watched::new("a step of the engine", engine), Watched::new("a sync of the disk", syncing)];
         thread::Builder::new().name("driftkv-watchdog".to_owned()).spawn(move || watch(loops, &ended))?;

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{ServeError, contradictions, dir_failed};
 use crate::config::Config;
-use crate::driver::Clock;
+use crate::driver::{Clock, Liveness, Watchdog};
 use crate::store::anew::{self, OldData};
 use crate::store::convert::layout_of_old_data;
 use crate::store::dir::{DataDir, DirError};
@@ -85,9 +85,14 @@ pub(super) async fn sync_boot(
     dir: DataDir,
     reported: watch::Sender<Opening>,
 ) -> Result<(Syncer, DataDir), ServeError> {
-    let (done, outcome) = oneshot::channel();
+    let ((done, outcome), liveness) = (oneshot::channel(), Liveness::default());
+    let _watchdog = Watchdog::start(Liveness::default(), liveness.clone()).map_err(ServeError::Thread)?;
     let life = move || {
-        let waits = || drop(reported.send_replace(Opening::UnderWay("the disk is full; free some space".to_owned())));
+        liveness.work();
+        let waits = || {
+            liveness.work();
+            reported.send_replace(Opening::UnderWay("the disk is full; free some space".to_owned()));
+        };
         drop(done.send(syncer.sync_held(|| {}, waits).map(|_| (syncer, dir))));
     };
     std::thread::Builder::new().name("driftkv-open".to_owned()).spawn(life).map_err(ServeError::Thread)?;
