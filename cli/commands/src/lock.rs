@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use crate::cluster_file::{ClusterFile, node_data};
 use crate::error::Failure;
 use crate::style::shell;
+use crate::up::data_dir::{refuse_regions, regions_in};
 
 /// The file that `up` locks. It names the directory in which `up` ran last, and is empty if that
 /// was an earlier release.
@@ -80,7 +81,10 @@ pub fn check_runs(data: &Path, file: &ClusterFile) -> Result<(), Failure> {
         }
     }
     let canonical = fs::canonicalize(data).map_err(io)?.display().to_string();
-    Err(idle(data, file, signed.map(|(_, home)| (home != canonical).then_some(home))))
+    let idle = || idle(data, file, signed.map(|(_, home)| (home != canonical).then_some(home)));
+    // The folders of regions may stand beside a cluster that is stopped.
+    let runs = |region: &String| is_locked(&data.join(region).join(NAME)).unwrap_or_default();
+    Err(refuse_regions(data).filter(|_| regions_in(data).iter().any(runs)).unwrap_or_else(idle))
 }
 
 /// `origin`: `None` if it is unknown where `up` ran last, else that directory if it is another one.

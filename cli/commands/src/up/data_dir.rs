@@ -67,7 +67,10 @@ pub fn check_ours(path: &Path) -> Result<(), Failure> {
     let is_ours = [lock::NAME, cluster_file::NAME].iter().any(|name| path.join(name).exists());
     if !is_ours && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
         if let Some(failure) = refuse_regions(path) {
-            return Err(failure.and_hint("`driftkv up -f` starts all of them, from the file with their manifests."));
+            return Err(failure.hint(
+                "For another cluster, give --data a directory that is empty or absent, or delete this one.\n\
+                 `driftkv up -f` starts the regions, from the file with their manifests. Nothing was started.",
+            ));
         }
         let message = format!("{}: this directory holds other things than a cluster", path.display());
         return Err(

@@ -111,6 +111,22 @@ fn a_mistake_in_one_region_of_a_file_starts_none() {
 }
 
 #[test]
+fn regions_and_a_single_cluster_that_meet_in_one_directory_get_advice_that_fits() {
+    let (port, _claim) = two_blocks();
+    let alone = Up::start_in(directory_with(&manifest(1, "")), port);
+    let up = alone.restart(|directory| fs::write(directory.join("cluster.yaml"), pair("")).unwrap());
+    say(&up, "status").ended(2).reports(&["eu, us", "--data .driftkv/eu"]);
+    let (_, _, directory) = up.stop();
+    let path = directory.path();
+    run(&["status"], path, b"").ended(4).reports(&["its cluster is stopped"]);
+
+    fs::create_dir(path.join("regions")).unwrap();
+    fs::rename(path.join(".driftkv/eu"), path.join("regions/eu")).unwrap();
+    let refused = run(&["up", "--data", "regions"], path, b"").ended(2).reports(&["empty or absent"]);
+    assert!(!refused.stderr.contains("regions/eu"), "{}", refused.stderr);
+}
+
+#[test]
 fn a_region_that_cannot_start_stops_the_other() {
     let (port, _claim) = two_blocks();
     let (_, _, directory) = Up::start_in(directory_with(&pair("")), port).stop();
