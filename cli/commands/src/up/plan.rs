@@ -1,7 +1,7 @@
 //! What `up` will run: a name, a zone, ports, a data directory and a command line for each
 //! node of a manifest.
 //! Invariant: equal manifests, directories and base ports give equal plans. Everything but
-//! the checks, `has_secured_node`, `make_dirs` and `note_settled` is pure.
+//! the checks, `has_secured_node`, `make_dirs`, `note_settled` and the suggested commands is pure.
 //! Not here: the rules of a manifest (`driftkv_operator::manifest`).
 
 mod arguments;
@@ -317,9 +317,7 @@ impl Plan {
     pub fn next_steps(&self) -> String {
         let commands = ["put greeting hello", "get greeting", "ring greeting", "status"];
         let commands = commands.iter().map(|command| self.command(command)).chain(self.redis_command());
-        let lines: String = commands.map(|command| format!("  {command}\n")).collect();
-        let redis = self.redis_addresses().unwrap_or_default();
-        format!("{redis}try in another terminal:\n{lines}Ctrl-C stops all nodes\n")
+        self.redis_addresses().unwrap_or_default() + &suggest(commands)
     }
 
     /// The command line of a command for this cluster.
@@ -328,6 +326,17 @@ impl Plan {
         let data = if is_default { String::new() } else { format!(" --data {}", typed(&self.data)) };
         format!("driftkv {words}{data}")
     }
+}
+
+/// The lines that invite a person to try `commands`. They first put this program on the PATH, if that has none.
+pub fn suggest(commands: impl Iterator<Item = String>) -> String {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let is_found = std::env::split_paths(&path).any(|folder| folder.join("driftkv").is_file());
+    let me = std::env::current_exe().ok().filter(|_| !is_found);
+    let folder = me.as_deref().and_then(Path::parent).map(|folder| shell(folder.as_os_str().as_encoded_bytes()));
+    let export = folder.map(|folder| format!("export PATH={folder}:\"$PATH\""));
+    let lines: String = export.into_iter().chain(commands).map(|command| format!("  {command}\n")).collect();
+    format!("try in another terminal:\n{lines}Ctrl-C stops all nodes\n")
 }
 
 /// `path` as a person would type it in the working directory.

@@ -14,7 +14,7 @@ use std::task::Poll;
 use tokio::sync::watch;
 
 use super::manifest_file::{self, Source};
-use super::plan::Plan;
+use super::plan::{Plan, suggest};
 use super::{BASE_PORT_DEFAULT, Start, data_dir, regions};
 use crate::args::UpArgs;
 use crate::cluster_file::ClusterFile;
@@ -165,8 +165,7 @@ impl Company {
     fn new(plans: &[Plan]) -> Company {
         let commands = example(plans).unwrap_or_default().into_iter();
         let commands = commands.chain(plans.first().map(|plan| plan.command("region status")));
-        let lines: String = commands.map(|command| format!("  {command}\n")).collect();
-        let next_steps = format!("try in another terminal:\n{lines}Ctrl-C stops all nodes\n");
+        let next_steps = suggest(commands);
         Company { has_failed: watch::Sender::new(false), starting: Cell::new(plans.len()), next_steps }
     }
 

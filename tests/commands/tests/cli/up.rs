@@ -4,6 +4,7 @@
 use std::cell::Cell;
 use std::fs;
 use std::net::TcpListener;
+use std::process::Command;
 
 use driftkv_harness::command::{Up, free_base_port, interrupted, manifest, run, wait_for};
 
@@ -44,6 +45,18 @@ fn a_port_in_use_is_named_before_anything_starts() {
     let message = format!("port {} (admin of t-1)", base_port + 12);
     outcome.reports(&[&message, "--base-port", "Nothing was started"]);
     assert!(!directory.path().join(".driftkv").exists());
+}
+
+#[test]
+fn the_suggested_commands_run_in_a_shell_that_has_no_driftkv() {
+    let up = Up::start(&manifest(1, ""));
+    let suggested = up.lines().into_iter().skip_while(|line| line != "try in another terminal:").skip(1);
+    let script: Vec<String> = suggested.take_while(|line| line.starts_with("  ")).collect();
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &script.join("\n")]).current_dir(up.directory.path());
+    let output = shell.env_remove("DRIFTKV_ENDPOINTS").env_remove("DRIFTKV_CREDENTIALS").output().unwrap();
+    assert!(output.status.success(), "{script:?}: {output:?}");
+    assert_eq!(up.driftkv(&["get", "greeting"]).ended(0).stdout, b"hello");
 }
 
 #[test]
