@@ -84,7 +84,7 @@ async fn load(args: &LoadArgs) -> Result<(), Failure> {
     if args.print_plan {
         return print_plan(&plan, nodes_of_print(args)?);
     }
-    let (endpoints, clients) = addresses(args)?;
+    let (endpoints, clients) = addresses(args).await?;
     let cluster = KnownCluster::find(&endpoints, args.chaos.is_some()).await;
     // Replies in RESP do not say whether their quorum was sloppy, so the cluster's quorums would promise too much.
     let mut quorums = if plan.request.redis { Quorums::default() } else { cluster.quorums() };
@@ -127,7 +127,7 @@ async fn load(args: &LoadArgs) -> Result<(), Failure> {
 }
 
 /// The cluster, and the addresses to which the load goes.
-fn addresses(args: &LoadArgs) -> Result<(Endpoints, Vec<String>), Failure> {
+async fn addresses(args: &LoadArgs) -> Result<(Endpoints, Vec<String>), Failure> {
     let redis = &args.request.redis;
     // Only faults need the other ports, so without them any server that speaks RESP will do.
     let endpoints = match redis.is_empty() || args.chaos.is_some() {
@@ -137,7 +137,7 @@ fn addresses(args: &LoadArgs) -> Result<(Endpoints, Vec<String>), Failure> {
             Endpoints { connector, client: Vec::new(), admin: Vec::new(), file: None, data: None }
         }
     };
-    let clients = if redis.is_empty() { endpoints.clients()?.to_vec() } else { redis.clone() };
+    let clients = if redis.is_empty() { target::staying(&endpoints).await? } else { redis.clone() };
     Ok((endpoints, clients))
 }
 

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use driftkv_admin::view::View;
 use driftkv_admin::{self as admin, AdminEndpoint};
 use driftkv_client::Connector;
 use driftkv_commands::chaos;
@@ -104,6 +105,19 @@ impl KnownCluster {
         let admin = |node: &TargetNode| AdminEndpoint::new(&self.connector, &node.name, &node.admin);
         self.nodes.iter().map(admin).collect()
     }
+}
+
+/// The client addresses for a load. Those that `up` has listed come without the nodes that are known to leave or to
+/// have left, because these would refuse their share.
+pub async fn staying(endpoints: &Endpoints) -> Result<Vec<String>, Failure> {
+    let mut clients = endpoints.clients()?.to_vec();
+    let Some(file) = &endpoints.file else { return Ok(clients) };
+    let Ok(view) = View::look(&endpoints.admin).await else { return Ok(clients) };
+    let former = view.layout.former.iter().map(|former| former.incarnation);
+    for (_, status) in view.layout.leaving.iter().copied().chain(former).filter_map(|it| view.node(it)) {
+        clients.retain(|client| !file.nodes.iter().any(|node| node.name == status.name && node.client == *client));
+    }
+    Ok(clients)
 }
 
 /// Names and client addresses of the nodes.

@@ -43,6 +43,8 @@ fn a_cluster_grows_changes_its_mind_shrinks_and_grows_over_retired_directories()
         let layout = up.driftkv(&["layout", "show", "-o", "json"]).json();
         if layout["members"][3]["duty"] == "leave" { Ok(()) } else { Err(layout.to_string()) }
     });
+    let load = up.driftkv(&["lab", "load", "--duration", "1s", "--rate", "50", "--mix", "get=1", "-o", "json"]);
+    assert_eq!(load.json()["targets"], 3, "a load leaves out the nodes that leave");
     let up = resized(up, 4);
     up.wait_for_line("moving: ");
     up.driftkv(&["layout", "limit", "32MiB"]).ended(0);
