@@ -49,7 +49,8 @@ pub enum Command {
     /// Run a KVCluster manifest as processes on this machine, until Ctrl-C
     ///
     /// Node i listens on four ports of 127.0.0.1, from BASE+10*i on: client, peer, admin and
-    /// metrics. A node that dies is restarted on its data. If you start again with the same data
+    /// metrics. If the manifest has `redis`, the Redis API takes the client port + 5.
+    /// A node that dies is restarted on its data. If you start again with the same data
     /// directory, the cluster resumes. With another number of replicas, it grows or shrinks while it
     /// serves. If the manifest has `security`, the keys are kept in the data directory, and follow
     /// changes of the file without a restart. The command also serves the dashboard, and prints its

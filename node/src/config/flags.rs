@@ -222,8 +222,9 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_DEFAULT_TTL", help_heading = CLUSTER, value_name = "DURATION")]
     pub default_ttl: Option<Span>,
     /// A bucket with settings of its own, such as `sessions,conflicts=last-write-wins,default-ttl=1h`. It can
-    /// also have `read-quorum` and `write-quorum`, and `default-ttl` can be `never`. Repeat the flag for more
-    /// buckets, or separate them by `;`. The file has a list `buckets`, each with `name` and these settings
+    /// also have `read-quorum`, `write-quorum`, `max-keys` and `max-bytes`, and `default-ttl` can be `never`.
+    /// Repeat the flag for more buckets, or separate them by `;`. The file has a list `buckets`, each with `name`
+    /// and these settings
     #[arg(long = "bucket", env = "DRIFTKV_BUCKET", help_heading = CLUSTER, value_name = "NAME,SETTING=VALUE",
           value_delimiter = ';')]
     pub buckets: Vec<Declared>,
