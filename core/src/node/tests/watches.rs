@@ -184,6 +184,23 @@ fn a_key_does_not_look_deleted_because_only_fallbacks_answer() {
 }
 
 #[test]
+fn a_key_with_more_writers_than_a_bookmark_holds_does_not_look_deleted() {
+    let mut net = five();
+    let (owners, others) = net.owners();
+    let writer = |number| Actor { incarnation: Incarnation(100), epoch: Epoch { boot: 1, number } };
+    let many = Context((0..70).map(|number| (writer(number), 1)).collect());
+    let context = many.to_token(net.nodes[0].shared.cluster_id(), &key());
+    net.put(owners[0], 1, Put { context, ..put_of("kept", 1) });
+    let since = net.bookmark(others[0]);
+    assert!(net.replies[&1].is_ok() && since.len() < 100, "{since:?}");
+    owners.iter().for_each(|owner| net.cut(*owner));
+    net.watch(others[0], 1, &since, 3_000);
+    net.pass(8_000);
+    let outcome = net.watched.remove(&1).unwrap();
+    assert!(matches!(outcome, Err(Failure::QuorumNotReached { .. })), "{outcome:?}");
+}
+
+#[test]
 fn an_expiry_is_reported_at_once_although_the_bookmark_names_a_writer_that_is_gone() {
     let mut net = five();
     net.replace(0, "brief", Some(1_000));

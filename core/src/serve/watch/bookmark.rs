@@ -30,7 +30,8 @@ use crate::shared::effect::{Achieved, Failure, Get, Reply, Watched};
 const VERSION: u8 = 3;
 /// Where the context token begins in a bookmark.
 const TOKEN_AT: usize = 9;
-/// A larger context is left out, so that a bookmark fits into an HTTP header and a watch takes little memory.
+/// A larger context is cut to one writer, so that a bookmark fits into an HTTP header and a watch takes little memory.
+/// That writer is enough to show that an empty read is behind.
 const WRITERS_MAX: usize = 64;
 
 /// What a client has seen.
@@ -135,7 +136,8 @@ impl Seen {
         let (hash, first_ms) = (sum(&|_| true), items.iter().filter_map(|item| item.expires_ms).min());
         let expiry = first_ms.map(|at_ms| Expiry { at_ms, before: hash, after: sum(&|it| it.expires_ms != first_ms) });
         let expired_from = expected.filter(|it| it.after == hash && it.at_ms <= shared.wall_ms()).map(|it| it.before);
-        let kept = if context.0.len() > WRITERS_MAX { &Context::default() } else { &context };
+        let kept_count = if context.0.len() > WRITERS_MAX { 1 } else { WRITERS_MAX };
+        let kept = Context(context.0.iter().take(kept_count).map(|(actor, top)| (*actor, *top)).collect());
         let token = kept.to_token(shared.cluster_id(), &get.key);
         Seen {
             hash,
