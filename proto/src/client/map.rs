@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 use super::connector::KvAs;
 use super::options::check_size;
 use super::{Attempt, Client, GetOptions, PutOptions};
-use crate::error::{KvError, to_status};
+use crate::error::{KvError, from_status, to_status};
 use crate::v1::{self, Change, ErrorCode, GetRequest, Imported, Intent, MapReply, UpdateRequest, change, entry};
 
 /// How a node without maps begins its refusal of their requests in a session.
@@ -183,7 +183,8 @@ fn without_maps() -> v1::Error {
 }
 
 fn explain_unary(status: Status) -> Status {
-    if status.code() != Code::Unimplemented {
+    // A proxy's 404 has the same code until it is read as an error page.
+    if from_status(&status, false).grpc != Code::Unimplemented {
         return status;
     }
     let explained = to_status(&without_maps());

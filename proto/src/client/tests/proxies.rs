@@ -15,7 +15,7 @@ use tonic::transport::server::TcpIncoming;
 
 use super::fake::Fake;
 use super::{put, retries};
-use crate::client::{Client, Connector, GetOptions, WatchOptions};
+use crate::client::{Client, Connector, GetOptions, MapUpdate, PutOptions, WatchOptions};
 use crate::v1::kv_server::KvServer;
 
 /// An HTTP status with its body.
@@ -70,6 +70,13 @@ async fn after_an_error_page_a_put_is_repeated_as_a_retry() {
         put(&client).await.unwrap();
         assert_eq!(retries(&fake), [true], "{page:?}");
     }
+}
+
+#[tokio::test]
+async fn a_404_without_a_body_is_not_taken_for_a_node_without_maps() {
+    let (client, fake) = behind(&[(404, ""); 3]).await;
+    client.update_map("b", "k", MapUpdate::new().add("n", 1), PutOptions::default()).await.unwrap();
+    assert_eq!(retries(&fake), [true]);
 }
 
 #[tokio::test]
