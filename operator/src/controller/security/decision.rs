@@ -104,20 +104,27 @@ fn follow(
     let blind = blind();
     let reports = seen.map_or(blind.as_slice(), |seen| &seen.reports);
     let (regions, hosts) = (regions(cluster, seen), Names::new(cluster).hosts());
-    let spec = readable(wanted(cluster), last, seen);
+    let spec = readable(cluster, last, seen);
     let credentials = ClusterCredentials::next_with_regions(last, &spec, regions, &hosts, now, reports);
     Ok(Decision::Follow(Box::new(credentials.map_err(unusable)?)))
 }
 
-/// `spec` without its quotas, unless the nodes can read them. While that is not known, `last` says it.
+/// `spec.security` without its quotas, unless the nodes can read them. While that is not known, `last` says it.
+///
+/// Kept credentials say nothing about the nodes of a new cluster. Only the operator's own image is known to fit then.
 pub(super) fn readable(
-    mut spec: SecuritySpec,
+    cluster: &KVCluster,
     last: Option<&ClusterCredentials>,
     seen: Option<&Seen<'_>>,
 ) -> SecuritySpec {
+    let mut spec = wanted(cluster);
+    let was_formed = cluster.status.as_ref().is_some_and(|status| status.layout_version > 0);
     let has_quota = |user: &UserSpec| user.max_keys.is_some() || user.max_bytes.is_some();
-    let had_quotas = || last.is_none_or(|last| last.users().iter().any(has_quota));
-    if !seen.and_then(|seen| seen.knows_quotas).unwrap_or_else(had_quotas) {
+    let presumed = || match last.filter(|_| was_formed) {
+        Some(last) => last.users().iter().any(has_quota),
+        None => cluster.spec.image.is_none(),
+    };
+    if !seen.and_then(|seen| seen.knows_quotas).unwrap_or_else(presumed) {
         spec.users.iter_mut().for_each(|user| (user.max_keys, user.max_bytes) = (None, None));
     }
     spec

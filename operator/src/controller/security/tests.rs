@@ -255,6 +255,7 @@ fn the_condition_names_a_problem_and_recent_callers_without_a_token() {
 fn a_quota_waits_for_nodes_that_can_read_it_and_holds_up_no_revocation() {
     let mut world = World::new(json!({}));
     world.cluster = cluster(json!({"users": [{"name": "shop", "maxKeys": 5}]}));
+    world.cluster.status = Some(KVClusterStatus { layout_version: 1, ..KVClusterStatus::default() });
     let users = |world: &World, seen: Option<&Seen<'_>>| {
         world.next(seen, NOW).users().into_iter().map(|user| (user.name, user.max_keys)).collect::<Vec<_>>()
     };
@@ -272,11 +273,28 @@ fn a_quota_waits_for_nodes_that_can_read_it_and_holds_up_no_revocation() {
 fn a_first_quota_waits_for_a_silent_pod_only_if_no_other_has_its_image() {
     let mut world = World::new(json!({}));
     world.cluster = cluster(json!({"users": [{"name": "shop", "maxKeys": 5}]}));
+    world.cluster.status = Some(KVClusterStatus { layout_version: 1, ..KVClusterStatus::default() });
     let quota = |world: &World| world.next(Some(&world.seen()), NOW).users()[0].max_keys;
     world.stop(2);
     assert_eq!(quota(&world), Some(5));
     world.observed.pods.get_mut(&2).unwrap().image = Some("driftkv:older".to_owned());
     assert_eq!(quota(&world), None);
+}
+
+#[test]
+fn a_new_cluster_with_an_image_of_its_own_gets_quotas_only_when_its_nodes_answer() {
+    let mut world = World::new(json!({"users": [{"name": "shop", "maxKeys": 5}]}));
+    let quotas = |world: &World, seen: &Seen<'_>| {
+        [Stored::Absent, world.stored()].map(|stored| match decision::next(&world.cluster, &stored, Some(seen), NOW) {
+            Ok(Decision::Follow(credentials)) => credentials.users()[0].max_keys,
+            other => panic!("{other:?}"),
+        })
+    };
+    assert_eq!(quotas(&world, &Seen::default()), [Some(5); 2]);
+    world.cluster.spec.image = Some("driftkv:pinned".to_owned());
+    assert_eq!(quotas(&world, &Seen::default()), [None; 2], "kept credentials make no difference");
+    world.credentials = world.next(Some(&Seen::default()), NOW);
+    assert_eq!(world.next(Some(&world.seen()), NOW).users()[0].max_keys, Some(5));
 }
 
 #[test]

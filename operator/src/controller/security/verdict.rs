@@ -79,7 +79,7 @@ pub(super) fn judge(
     let Some(seen) = seen else {
         return unknown(Reason::AwaitingNodes, "The Secrets are written, but the operator could not ask the nodes.");
     };
-    let spec = readable(wanted(cluster), Some(credentials), Some(seen));
+    let spec = readable(cluster, Some(credentials), Some(seen));
     let is_behind = || {
         let (regions, hosts) = (regions(cluster, Some(seen)), Names::new(cluster).hosts());
         let next = ClusterCredentials::next_with_regions(Some(credentials), &spec, regions, &hosts, now, &seen.reports);
