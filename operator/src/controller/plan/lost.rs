@@ -126,8 +126,16 @@ pub(super) fn advice(inputs: &Inputs<'_>, pod: &PodView) -> String {
         inputs.cluster.spec.restore_from.is_some() && inputs.observed.layout.is_none() && !was_formed(inputs);
     let claim = inputs.observed.volumes.as_ref().and_then(|claims| claims.get(&pod.ordinal));
     let has_old_claim = claim.is_some_and(|claim| claim.created_at.as_second() + 1 < pod.made_s);
+    let has_regions = inputs.observed.layout.as_ref().is_some_and(|layout| layout.regions.is_some());
+    let has_other_image = inputs.observed.pods.values().any(|other| other.is_ready && other.image != pod.image);
     match &pod.stuck {
         Some(why) if has_failed(why) && is_restore => advice_for_a_copy(inputs, pod),
+        Some(why) if has_failed(why) && has_regions && has_other_image => format!(
+            " Its log says why (kubectl -n {namespace} logs {name} -c node --previous). If its image is older than \
+             0.4.0, keep the volume and set the newer spec.image again. A cluster that has declared regions can go \
+             back only with a backup or an export.{}",
+            last("the log says that its data is damaged or was set back", "")
+        ),
         Some(why) if has_failed(why) => format!(
             " Its log says why (kubectl -n {namespace} logs {name} -c node --previous). Correct a wrong setting, or put \
              the right volume back.{}",

@@ -64,7 +64,7 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
         .or_else(|| add(inputs, layout, &changes.missing))
         .or_else(|| moves(inputs, layout))
         .or_else(|| retirement(inputs))?;
-    Some(match hindrance(inputs) {
+    Some(match hindrance(inputs).or_else(|| too_old(inputs, layout, &step)) {
         Some(why) => Step::wait(step.reason, format!("{} This waits, because {why}.", step.message)),
         None => step,
     })
@@ -80,6 +80,19 @@ pub(super) fn hindrance(inputs: &Inputs<'_>) -> Option<String> {
         return Some(format!("{} is under a hold for a backup", held.name));
     }
     inputs.experiment().map(|id| format!("experiment {id} is under way"))
+}
+
+/// Why a newcomer of `step` could never join: its release cannot read a layout with regions.
+fn too_old(inputs: &Inputs<'_>, layout: &Layout, step: &Step) -> Option<String> {
+    let (Some(_), Some((_, Request::Edit(request)))) = (&layout.regions, &step.request) else { return None };
+    let is_new = |node: &&StatusReply| request.newcomers.iter().any(|new| new.incarnation == node.incarnation);
+    // Release 0.2.0 calls itself 0.1.0.
+    let is_old = |node: &&StatusReply| ["0.1.", "0.3."].iter().any(|release| node.version.starts_with(release));
+    let StatusReply { name, version, .. } = inputs.observed.nodes.values().filter(is_new).find(is_old)?;
+    Some(format!(
+        "{name} runs release {version}, and the cluster has declared regions, now or earlier. Set a newer spec.image. \
+         Such a cluster can go back only with a backup or an export"
+    ))
 }
 
 /// The members that serve, by ordinal.

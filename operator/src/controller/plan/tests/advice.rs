@@ -37,6 +37,15 @@ fn a_new_volume_is_offered_only_if_the_class_is_the_obstacle_and_its_claim_would
 }
 
 #[test]
+fn another_image_that_fails_in_a_cluster_with_regions_is_told_to_keep_its_volume() {
+    let mut world = stuck("CrashLoopBackOff");
+    (world.pod(1).last_exit_code, world.pod(1).image) = (Some(1), Some("driftkv:older".to_owned()));
+    assert!(!message(&world.plan(), "Degraded").contains("regions"));
+    world.layout().regions = Some(Default::default());
+    assert_in_order(&world, &["keep the volume", "declared regions", "only if the log says"]);
+}
+
+#[test]
 fn a_growth_that_has_stalled_is_a_problem() {
     let mut world = World::serving();
     world.claim("standard", "1Gi", true);

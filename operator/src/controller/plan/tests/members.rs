@@ -90,6 +90,20 @@ fn the_serving_members_stay_a_majority_while_nodes_join() {
 }
 
 #[test]
+fn a_node_of_0_3_0_does_not_join_a_cluster_that_has_ever_declared_regions() {
+    let mut world = World::growing(4);
+    world.node(3).version = "0.3.0".to_owned();
+    assert_eq!(world.edit().newcomers.len(), 1);
+    world.layout().regions = Some(Default::default());
+    assert_eq!(world.request(), None);
+    assert!(
+        message(&world.plan(), "Ready").contains("demo-3 runs release 0.3.0, and the cluster has declared regions")
+    );
+    world.node(3).version = "0.4.0".to_owned();
+    assert_eq!(world.edit().newcomers.len(), 1);
+}
+
+#[test]
 fn newcomers_wait_for_each_other_but_not_for_one_that_is_stuck() {
     let mut world = World::growing(5);
     world.observed.nodes.remove(&4);
