@@ -135,10 +135,13 @@ pub(super) fn admit_redis_clients(policy: &mut Value) {
     }
 }
 
-/// Whether `rule` is for both kinds of clients, although it names the Redis port first.
-pub(super) fn has_client_port_after_redis(rule: &Value) -> bool {
-    let ports = rule.get("ports").and_then(Value::as_array).and_then(|ports| ports.split_first());
-    ports.is_some_and(|(first, rest)| is_redis(first) && rest.iter().any(is_client))
+/// Whether `rule` begins with a port for clients and has both of them, each by its number or its name.
+pub(super) fn is_for_all_clients(rule: &Value) -> bool {
+    let Some(ports @ [first, ..]) = rule.get("ports").and_then(Value::as_array).map(Vec::as_slice) else {
+        return false;
+    };
+    let is_native = |port: &Value| is_client(port) || port.get("port").is_some_and(|port| port == "client");
+    (is_redis(first) || is_native(first)) && ports.iter().any(is_redis) && ports.iter().any(is_native)
 }
 
 /// Whether this port of a rule is the client port.

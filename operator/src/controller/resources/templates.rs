@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::super::kind::Kind;
 use super::super::names::Names;
 use super::super::plan::holds;
-use super::network::{has_client_port_after_redis, is_client};
+use super::network::{is_client, is_for_all_clients};
 use super::statefulset::VOLUME_DIR;
 use crate::spec::{Template, Templates};
 
@@ -160,7 +160,7 @@ fn is_same_port(ours: &Value, more: &Value) -> bool {
 
 /// Whether both elements are rules for clients. If ours stayed beside that of the template, it would admit everybody.
 fn is_same_rule(ours: &Value, more: &Value) -> bool {
-    ours.pointer("/ports/0").is_some_and(is_client) && has_client_port_after_redis(more)
+    ours.pointer("/ports/0").is_some_and(is_client) && is_for_all_clients(more)
 }
 
 fn merged_list(key: Option<&str>, ours: &Value, more: &[Value]) -> Vec<Value> {

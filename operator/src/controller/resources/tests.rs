@@ -344,4 +344,7 @@ fn a_rule_for_the_redis_port_leaves_no_other_rule_that_admits_everybody() {
     };
     assert_eq!(with(json!([{"port": 6379}, {"port": 7400}])), json!([[6379, 7400], [7401], [7402], [7403]]));
     assert_eq!(with(json!([{"port": "redis"}])), json!([[7400], [7401], [7402], [7403], ["redis"]]));
+    for names in [["redis", "client"], ["client", "redis"]] {
+        assert_eq!(with(json!(names.map(|name| json!({"port": name})))), json!([names, [7401], [7402], [7403]]));
+    }
 }
