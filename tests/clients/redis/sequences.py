@@ -243,7 +243,8 @@ class Maker:
             case "<client>":
                 return pick([b"shop", b"shop", b"", b"two words"])
             case "<database>":
-                return pick([*self.databases, *self.databases, -1, 4000, 2**63])
+                # Only after numbers that no Valkey can have does driftkv keep its database too.
+                return pick([*self.databases, *self.databases, -1, 2**32, 2**63])
         return self.time(kind)
 
     def time(self, kind: str) -> bytes | int:

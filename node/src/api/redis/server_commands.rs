@@ -4,7 +4,6 @@
 //! Invariant: nothing is answered with `OK` that promises what never comes, such as `CONFIG SET` or `CLIENT TRACKING`.
 
 use bytes::Bytes;
-use driftkv_config::redis::NUMBER_MAX;
 use driftkv_core::redis::{Allowance, COMMANDS, Command, Frame, Pattern, integer};
 
 use super::block::Watch;
@@ -256,11 +255,11 @@ impl Session {
         Ok(Frame::Map(fields.into_iter().flat_map(|(name, value)| [text(name), value]).collect()))
     }
 
-    /// Some clients ignore the error. So a number that could be declared is chosen all the same, and their commands fail
-    /// instead of reaching the keys of another database.
+    /// Some clients ignore the error. So a number that some Redis could have is chosen all the same, and their commands
+    /// fail instead of reaching the keys of another database.
     fn select(&mut self, number: &[u8]) -> Result<Frame, Frame> {
         let number = integer(number).and_then(|number| u32::try_from(number).ok());
-        self.database = number.filter(|number| *number <= NUMBER_MAX).ok_or_else(|| self.no_database())?;
+        self.database = number.ok_or_else(|| self.no_database())?;
         self.selected().map(|_| Frame::OK)
     }
 

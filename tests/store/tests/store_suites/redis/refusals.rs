@@ -35,6 +35,7 @@ async fn commands_for_an_undeclared_database_do_not_reach_another() {
     let lines = ["SELECT 2", "GET k", "DEL k", "SCAN 0", "RENAME k l", "EVAL return(1) 1 k", "FLUSHDB", "FLUSHALL"];
     expect(&mut connection, &lines.map(|line| (line, "ERR DB index is out of range*"))).await;
     expect(&mut connection, &[("PING", "PONG"), ("SELECT 0", "OK"), ("SELECT -1", "ERR*"), ("GET k", "v")]).await;
+    expect(&mut connection, &[("SELECT 300", "ERR*"), ("FLUSHDB", "ERR*"), ("SELECT 0", "OK"), ("GET k", "v")]).await;
 }
 
 #[tokio::test]
