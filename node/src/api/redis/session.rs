@@ -276,7 +276,11 @@ impl Session {
         if name.is_some_and(|name| name != pass.user().as_bytes()) {
             return Err(refuse("the token is that of another user; give its own name, or none"));
         }
-        self.info.seat(&pass).map_err(|why| Frame::error(format_args!("max number of clients reached: {why}")))?;
+        if let Err(why) = self.info.seat(&pass) {
+            // Otherwise a later command could find room, and run without the `SELECT` or `MULTI` that was refused.
+            self.has_quit = true;
+            return Err(Frame::error(format_args!("max number of clients reached: {why}")));
+        }
         self.pass = Some(pass);
         Ok(())
     }

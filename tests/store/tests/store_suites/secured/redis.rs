@@ -71,6 +71,24 @@ async fn a_connection_that_needs_no_tls_may_wait_long_for_its_first_command() {
 }
 
 #[tokio::test]
+async fn a_connection_that_finds_no_room_ends_before_it_can_use_the_wrong_database() {
+    let databases = ["0,bucket=carts,allow=none", "1,bucket=orders,allow=none"];
+    let shape = one_node().with("--connections-max", "16").with_redis(&databases);
+    let cluster = Cluster::start(Keyring::new(spec(Optional)).secure(shape)).await;
+    let mut held = Vec::new();
+    let (refusal, mut refused) = loop {
+        let mut connection = Connection::open(&cluster.redis_address(0)).await;
+        connection.send(b"SELECT 1\r\nGET k\r\n").await.unwrap();
+        match connection.receive().await.unwrap().to_string() {
+            reply if reply == "OK" => held.push(connection),
+            refusal => break (refusal, connection),
+        }
+    };
+    assert!(refusal.starts_with("ERR max number of clients reached"), "{refusal}");
+    assert!(refused.receive().await.is_err());
+}
+
+#[tokio::test]
 async fn a_user_at_its_limits_leaves_connections_and_keys_to_another() {
     let users = vec![UserSpec { max_keys: Some(2), ..user("greedy", &[], &["*"]) }, user("modest", &[], &["*"])];
     let keyring = Keyring::new(SecuritySpec { users, ..SecuritySpec::default() });
