@@ -129,7 +129,7 @@ impl AuthContext {
         token: Option<&[u8]>,
     ) -> Result<AuthContext, v1::Error> {
         let (security, states, hash) = (security.clone(), security.0.state.subscribe(), token.map(token_hash));
-        let is_session = call == "Session" || call == "Exchange";
+        let is_session = matches!(call, "Session" | "Exchange" | "Redis");
         let mut checked = Checked {
             security,
             states,

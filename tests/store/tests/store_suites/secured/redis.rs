@@ -8,12 +8,13 @@ use driftkv_harness::resp::Connection;
 use driftkv_operator::spec::SecurityMode::{Optional, Required};
 use driftkv_operator::spec::{SecuritySpec, UserSpec};
 use driftkv_proto::security::tls;
+use driftkv_proto::v1::SecurityStatus;
 use rustls::ClientConfig;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::{one_node, spec, user};
+use super::{one_node, reported, spec, user};
 
 async fn open(keyring: &Keyring, address: &str) -> Connection<TlsStream<TcpStream>> {
     let roots = tls::roots(&keyring.current.ca_pem()).unwrap();
@@ -56,6 +57,25 @@ async fn each_command_needs_tls_a_valid_token_and_the_right_to_its_bucket() {
     keyring.settle(&cluster).await;
     expect(&[("GET k", "NOAUTH"), ("PING", "NOAUTH")]).await;
     assert!(!cluster.nodes[0].log().contains(&token));
+}
+
+#[tokio::test]
+async fn an_idle_connection_counts_as_a_session_of_its_token_during_a_rotation() {
+    let mut keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.secure(one_node().with_redis(&["0,bucket=carts,allow=none"]))).await;
+    let sessions = async |what, wanted: [u32; 2]| {
+        let counts = |now: &SecurityStatus| now.tokens.iter().map(|token| token.sessions).eq(wanted);
+        reported(&cluster.nodes[0], what, counts).await;
+    };
+    let mut connection = open(&keyring, &cluster.redis_address(0)).await;
+    assert_eq!(connection.call(&["AUTH", &keyring.token("shop")]).await.to_string(), "OK");
+    keyring.spec.users[0].tokens = vec![1, 2];
+    keyring.settle(&cluster).await;
+    sessions("the connection has the old token", [1, 0]).await;
+    assert_eq!(connection.call(&["AUTH", &keyring.token("shop")]).await.to_string(), "OK");
+    sessions("the connection has the new token", [0, 1]).await;
+    drop(connection);
+    sessions("the connection has ended", [0, 0]).await;
 }
 
 #[tokio::test]
