@@ -63,6 +63,8 @@ pub enum GiveUp {
 pub struct Arrival {
     region: String,
     layout_version: u64,
+    /// The boot of each member of that layout.
+    boots: Vec<u64>,
     /// The members that have been seen without hints under that layout.
     without_hints: BTreeSet<u64>,
     /// When the last of them was.
@@ -121,6 +123,11 @@ impl Arrival {
             *self = Arrival { layout_version: layout.version, heard_at: self.heard_at, ..Arrival::new(&self.region) };
         }
         let backlogs = backlogs(layout, members, &self.region)?;
+        // A node takes the ages on its disk from the wall clock. If that was set back, they begin anew at its start.
+        let boots: Vec<u64> = backlogs.iter().map(|(member, _)| member.boot).collect();
+        if boots != self.boots {
+            (self.boots, self.hints_gone_at) = (boots, None);
+        }
         if let Some(gone_at) = self.hints_gone_at {
             return all_younger(&backlogs, asked_at.saturating_sub(gone_at));
         }

@@ -152,6 +152,20 @@ fn ages_count_from_when_the_last_hint_was_gone() {
 }
 
 #[test]
+fn ages_count_anew_after_the_start_of_a_member_whose_clock_may_have_been_set_back() {
+    let (mut arrival, layout) = (Arrival::new("us"), linked());
+    let pending = |boot: u64, oldest_ms: u64| {
+        let mut members = members(|at, us| (ours(us).keys_pending, ours(us).oldest_ms) = (at / 2, oldest_ms));
+        members[2].boot = boot;
+        members
+    };
+    assert_eq!(look(&mut arrival, &layout, &pending(1, 1_000), 0), Err(Obstacle::Unconfirmed));
+    assert_eq!(look(&mut arrival, &layout, &pending(2, 1_000), 10), Err(Obstacle::Unconfirmed));
+    assert!(matches!(look(&mut arrival, &layout, &pending(2, 11_000), 20), Err(Obstacle::Sending { keys: 1, .. })));
+    assert_eq!(look(&mut arrival, &layout, &pending(2, 1_000), 21), Ok(()));
+}
+
+#[test]
 fn nothing_has_arrived_while_a_member_a_move_or_a_link_is_missing() {
     let (mut arrival, idle) = (Arrival::new("us"), members(|_, _| {}));
     assert_eq!(look(&mut arrival, &linked(), &idle, 0), Err(Obstacle::Unconfirmed));
