@@ -28,7 +28,7 @@ pub async fn run(args: &AddArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let flags: String = unlinked.map(|(bucket, _)| format!(" --bucket={}", shell(bucket))).collect();
     if let Some(own) = layout.regions.as_ref().filter(|_| !flags.is_empty()) {
         style::print_text(&format!(
-            "sharing begins when {name} has declared this region too:\n    \
+            "sharing needs the same in {name}. Unless that is done already, run there:\n    \
              driftkv region add {} HOST:PORT --as {name}{flags}\n`{}` waits until it has all data\n",
             own.name,
             program::command(&format!("region wait {name}"))
