@@ -25,7 +25,7 @@ impl Handle {
         let (began, is_retry) = (Instant::now(), put.is_retry);
         let mut wait = RegionWait { key: put.key.clone(), regions, holders: None, timeout_ms: put.timeout_ms };
         let refusal = |failure: Failure| if is_retry { failure.of_retry() } else { failure };
-        let _place =
+        let place =
             request.tenant().map(|tenant| self.admission.take_region_wait(tenant)).transpose().map_err(refusal)?;
         self.wait_for_regions(wait.clone()).await.map_err(refusal)?;
         let reply = self.client(request, caller).await?;
@@ -33,7 +33,14 @@ impl Handle {
             wait.timeout_ms = wait.timeout_ms.saturating_sub(began.elapsed().as_millis() as u32).max(1);
         }
         let holders = Some(reply.achieved().nodes.clone());
-        self.wait_for_regions(RegionWait { holders, ..wait }).await.map(|()| reply).map_err(Failure::of_retry)
+        // The engine goes on waiting when a client cancels its call, so the place must outlast this future.
+        let handle = self.clone();
+        let waiting = tokio::spawn(async move {
+            let _place = place;
+            handle.wait_for_regions(RegionWait { holders, ..wait }).await
+        });
+        let outcome = waiting.await.unwrap_or(Err(Failure::ShuttingDown { maybe_applied: true }));
+        outcome.map(|()| reply).map_err(Failure::of_retry)
     }
 
     async fn wait_for_regions(&self, wait: RegionWait) -> Result<(), Failure> {
@@ -46,29 +53,60 @@ impl Handle {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::panic)]
+    use std::pin::Pin;
     use std::task::{Context, Poll, Waker};
 
-    use driftkv_core::effect::Put;
+    use driftkv_core::effect::{Achieved, Put, Reply};
     use driftkv_core::id::{Key, RequestId};
     use driftkv_core::redis::Transaction;
 
-    use super::{Caller, Failure, Handle, Permitted, Request};
+    use super::{AdminReply, Caller, Failure, Handle, Outcome, Permitted, Request};
+    use crate::driver::Job;
     use crate::fairness::Tenant;
+
+    /// Begins a put of `user` that waits for a region, and returns what has become of it so far.
+    fn begin<'a>(handle: &'a Handle, user: &str) -> (Poll<Outcome>, Pin<Box<impl Future + use<'a>>>) {
+        let put = Put::of_transaction(Key::new("b", "k"), &Transaction::default(), RequestId(1));
+        let request = Permitted::of_tenant(Request::Put(put), Tenant { user: user.into(), user_count: 2 });
+        let mut call = Box::pin(handle.client_waiting_for(request, Caller::default(), vec!["east".to_owned()]));
+        (call.as_mut().poll(&mut Context::from_waker(Waker::noop())), call)
+    }
 
     #[test]
     fn a_user_whose_puts_wait_for_a_region_leaves_places_to_another() {
         let (handle, _inbox) = Handle::with_in_flight_max(8);
-        let begin = |user: &str| {
-            let put = Put::of_transaction(Key::new("b", "k"), &Transaction::default(), RequestId(1));
-            let request = Permitted::of_tenant(Request::Put(put), Tenant { user: user.into(), user_count: 2 });
-            let mut call = Box::pin(handle.client_waiting_for(request, Caller::default(), vec!["east".to_owned()]));
-            (call.as_mut().poll(&mut Context::from_waker(Waker::noop())), call)
-        };
+        let begin = |user| begin(&handle, user);
         let mut waiting = Vec::from_iter((0..6).map(|_| begin("greedy")));
         assert!(waiting.iter().all(|(outcome, _)| outcome.is_pending()));
         assert!(matches!(begin("greedy").0, Poll::Ready(Err(Failure::OverShare(_)))));
         assert!(begin("modest").0.is_pending());
         waiting.pop();
         assert!(begin("greedy").0.is_pending());
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_put_keeps_its_place_while_the_engine_waits() {
+        let (handle, mut inbox) = Handle::with_in_flight_max(8);
+        let mut waits = Vec::new();
+        for _ in 0..6 {
+            let engine = async {
+                let Some(Job::Admin { to, .. }) = inbox.jobs.recv().await else { panic!("no check of the regions") };
+                assert!(to.send(AdminReply::Delivered(Ok(()))).is_ok());
+                let Some(Job::Client { to, .. }) = inbox.jobs.recv().await else { panic!("no put") };
+                let achieved = Achieved::default();
+                to.send(Ok(Reply::Map { entries: Vec::new(), achieved, was_applied: false, by: None }));
+                inbox.jobs.recv().await
+            };
+            tokio::select! {
+                _ = begin(&handle, "greedy").1 => panic!("the put has not waited"),
+                wait = engine => waits.push(wait),
+            }
+        }
+        assert!(matches!(begin(&handle, "greedy").0, Poll::Ready(Err(Failure::OverShare(_)))));
+        drop(waits);
+        // The runtime has one thread, so this task runs after those that have just been woken.
+        assert!(tokio::spawn(async {}).await.is_ok());
+        assert!(begin(&handle, "greedy").0.is_pending());
     }
 }
