@@ -149,6 +149,20 @@ impl dyn Disk + '_ {
         Ok(content)
     }
 
+    /// Does the same, but fails if the disk reads nothing at all, which says nothing about the data.
+    pub(crate) fn read_unless_outage(&self, file: FileId, at: u64, bytes: u64) -> Result<Vec<u8>, Error> {
+        let probe = || {
+            self.forget(ANCHOR);
+            self.read_vec(ANCHOR, 0, PAGE).or_else(|_| self.read_vec(ANCHOR, PAGE, PAGE))
+        };
+        self.read_vec(file, at, bytes).or_else(|_| {
+            // An outage may end or begin during the read, so the disk must answer before and after it.
+            probe()?;
+            let content = self.read_around_damage(file, at, bytes)?;
+            probe().map(|_| content)
+        })
+    }
+
     pub(crate) fn write_synced(&self, file: FileId, at: u64, bytes: &[u8]) -> Result<(), Error> {
         self.write(file, at, bytes).and_then(|()| self.sync(file)).map_err(self.failed_to_write(file))
     }

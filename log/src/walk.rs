@@ -8,19 +8,27 @@ use crate::segments::Segment;
 /// How much is read at once.
 const CHUNK: u64 = 256 << 10;
 
+/// What a page means that the disk cannot read.
+#[derive(Clone, Copy)]
+pub(crate) enum Unreadable {
+    Damage,
+    /// It is damage if the disk reads other pages meanwhile, and otherwise an error.
+    DamageUnlessOutage,
+    Error,
+}
+
 /// Reads a file in large pieces.
 pub(crate) struct Window {
     file: FileId,
     end: u64,
-    /// Whether a page that the disk cannot read is an error, as opposed to damage.
-    is_strict: bool,
+    unreadable: Unreadable,
     buffer: Vec<u8>,
     buffer_at: u64,
 }
 
 impl Window {
-    pub(crate) fn new(file: FileId, end: u64) -> Window {
-        Window { file, end, is_strict: false, buffer: Vec::new(), buffer_at: 0 }
+    pub(crate) fn new(file: FileId, end: u64, unreadable: Unreadable) -> Window {
+        Window { file, end, unreadable, buffer: Vec::new(), buffer_at: 0 }
     }
 
     /// At least `bytes` bytes from `at` on, unless the file ends before.
@@ -37,10 +45,11 @@ impl Window {
                 read
             };
             self.buffer_at = at;
-            self.buffer = match self.is_strict {
-                false => padded(disk.read_around_damage(self.file, at, bytes)?, bytes),
+            self.buffer = match self.unreadable {
+                Unreadable::Damage => padded(disk.read_around_damage(self.file, at, bytes)?, bytes),
+                Unreadable::DamageUnlessOutage => padded(disk.read_unless_outage(self.file, at, bytes)?, bytes),
                 // The unreadable page may lie beyond what is needed.
-                true => match disk.read_vec(self.file, at, bytes) {
+                Unreadable::Error => match disk.read_vec(self.file, at, bytes) {
                     Ok(read) => padded(read, bytes),
                     Err(_) => padded(disk.read_vec(self.file, at, needed)?, needed),
                 },
@@ -92,13 +101,13 @@ pub(crate) struct Walk {
 impl Walk {
     /// Begins at the frame at `start`, and ends at `end`.
     pub(crate) fn new(segment: &Segment, start: u64, end: u64) -> Walk {
-        let (window, position) = (Window::new(segment.file, end), Position::BetweenFrames);
+        let (window, position) = (Window::new(segment.file, end, Unreadable::Damage), Position::BetweenFrames);
         Walk { window, salt: segment.salt, alignment: segment.alignment, at: start, position }
     }
 
     /// Makes a failed read an error. In the head, it could otherwise pass for a torn write.
     pub(crate) fn strict(mut self) -> Walk {
-        self.window.is_strict = true;
+        self.window.unreadable = Unreadable::Error;
         self
     }
 

@@ -57,6 +57,7 @@ pub(crate) struct State {
     /// From this call on, all fail.
     pub(crate) fails_at: Option<u64>,
     pub(crate) reads: u64,
+    pub(crate) failed_reads: u64,
     pub(crate) read_bytes: u64,
     pub(crate) written_bytes: u64,
     /// Whether every read has to wait.
@@ -188,6 +189,7 @@ impl Disk for Simulated {
         let (mut state, at) = (self.state(), at as usize);
         let file = state.file(id)?;
         if file.unreadable.range(at / PAGE * PAGE..at + into.len()).next().is_some() {
+            state.failed_reads += 1;
             return Err(Errno::IO.into());
         }
         let from = file.content.get(at..).unwrap_or_default();

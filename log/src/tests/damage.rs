@@ -277,6 +277,46 @@ fn damage_to_an_open_log_is_never_served_and_stays_known_after_compaction_and_a_
     running_trial().unwrap();
 }
 
+/// A log with several sealed segments of small records, and what it holds.
+fn with_small_records() -> (Arc<Simulated>, Log, Writer, Map) {
+    let (disk, mut rng) = (Simulated::with(State::default()), seeded(0));
+    let (mut log, mut writer) = open(&disk).unwrap();
+    for number in 0..2_000 {
+        log.put(0, key(number), value(&mut rng, 40));
+        if number % 200 == 199 {
+            log.commit();
+            writer.sync().unwrap();
+        }
+    }
+    let map = content(&log).unwrap();
+    (disk, log, writer, map)
+}
+
+#[test]
+fn a_disk_that_reads_nothing_for_a_while_costs_no_record() {
+    let (disk, log, mut writer, map) = with_small_records();
+    // This writes the anchor, and the simulated disk can read again what is written.
+    writer.review().unwrap();
+    for file in disk.state().files.values_mut() {
+        file.unreadable = (0..file.content.len()).step_by(4_096).collect();
+    }
+    assert!(matches!(log.get(0, &key(0)), Ok(Found::Damaged(_))));
+    let outcome = writer.compact(TIGHT);
+    disk.state().files.values_mut().for_each(|file| file.unreadable.clear());
+    assert_eq!(count_losses(&open(&disk).unwrap().0, &map), Ok(0));
+    assert!(matches!(outcome, Err(Error::Io { .. })), "{outcome:?}");
+}
+
+#[test]
+fn a_bad_sector_is_not_read_again_for_each_of_its_records() {
+    let (disk, log, mut writer, map) = with_small_records();
+    let sealed = disk.state().files.range(SUMMARIES..).next().unwrap().0 - SUMMARIES;
+    disk.state().files.get_mut(&sealed).unwrap().unreadable.insert(3 * 4_096);
+    repair(&log, &mut writer).unwrap();
+    let (losses, failed_reads) = (count_losses(&log, &map).unwrap(), disk.state().failed_reads);
+    assert!(losses > 30 && failed_reads < 12, "{losses} records are lost, and {failed_reads} reads have failed");
+}
+
 /// Nobody without the secret can write such frames, but a bug could.
 #[test]
 fn nonsense_with_right_checksums_causes_no_panic() {

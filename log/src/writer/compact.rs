@@ -11,13 +11,13 @@ use std::sync::Arc;
 use super::Writer;
 use super::spares::{SPARES_MAX, SPARES_MIN};
 use crate::disk::SUMMARIES;
-use crate::format::{DELETION_MARKER_BYTES, FRAME_HEADER, Record, stored_bytes};
+use crate::format::{DELETION_MARKER_BYTES, FRAME_HEADER, RECORD_HEADER, Record, stored_bytes};
 use crate::index::{Id, Item, Kind};
 use crate::planted::{Bug, planted};
 use crate::segments::{FreeSpace, Need, Segment, WHOLE};
 use crate::shared::{Location, lock};
 use crate::survey::Contents;
-use crate::walk::{Window, record_in};
+use crate::walk::{Unreadable, Window, record_in};
 use crate::{Error, Extent, Found, OnDamage, Reader};
 
 /// How much one step copies. If every gain counts, it copies four times as much, because each frame is padded.
@@ -154,8 +154,9 @@ impl Writer {
             return Ok(());
         }
         items.reverse();
-        let (window, copy_bytes) =
-            (Window::new(victim.file, victim.end), if need == Need::Now { 4 } else { 1 } * COPY_BYTES);
+        // What this window cannot read is gone with the victim.
+        let window = Window::new(victim.file, victim.end, Unreadable::DamageUnlessOutage);
+        let copy_bytes = if need == Need::Now { 4 } else { 1 } * COPY_BYTES;
         self.compaction = Some(Compaction { victim, items, window, oldest, copy_bytes });
         Ok(())
     }
@@ -278,18 +279,21 @@ impl Writer {
             (Some((record @ Record::Lost { .. }, _)), _) => self.draft.add(&record, Item { kind: Kind::Lost, ..item }),
             _ => {
                 self.shared.note_damaged_record(id, Location { place, salt });
-                self.replace_damaged(&reader, item, on_damage)?;
+                // Each attempt at a bad sector may take seconds, so it is not read again for each of its records.
+                let header = compaction.window.get(&*self.shared.disk, place.offset(), RECORD_HEADER)?;
+                let has_key = on_damage == OnDamage::Report && Record::claims(header).is_some();
+                let key = if has_key { reader.damaged_key(id)? } else { None };
+                self.replace_damaged(&reader, item, &key.unwrap_or_default())?;
             }
         }
         Ok(())
     }
 
-    fn replace_damaged(&mut self, reader: &Reader, item: Item, on_damage: OnDamage) -> Result<(), Error> {
+    fn replace_damaged(&mut self, reader: &Reader, item: Item, key: &[u8]) -> Result<(), Error> {
         let (id, horizon) = (item.id, self.segments.head.sequence);
-        match on_damage {
+        match self.shared.indexer.on_damage(id) {
             OnDamage::Report if !planted(Bug::LossForgotten) => {
-                let key = reader.damaged_key(id)?.unwrap_or_default();
-                let record = Record::Lost { id, tag: item.tag, flags: item.place.flags(), key: &key };
+                let record = Record::Lost { id, tag: item.tag, flags: item.place.flags(), key };
                 self.draft.add(&record, Item { kind: Kind::Lost, ..item });
             }
             OnDamage::UseMirror => {
