@@ -60,6 +60,7 @@ test-long: ## much more of what chance decides: 20,000 seeds, as many with damag
 	cargo clippy --workspace --all-targets --features driftkv-bench/race --locked -- -D warnings
 	tests/run rolling
 	tests/run overload
+	tests/run stalls
 	REDIS_SEQUENCES=10000 tests/clients/run sequences
 	tests/clients/run frameworks
 	tests/run sentinel

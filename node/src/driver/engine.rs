@@ -370,6 +370,7 @@ impl Engine {
                 self.operators.insert(token, to);
                 Some(Input::Admin { token, request })
             }
+            Job::Peer { envelope, .. } if self.sync.must_ignore(&envelope.message) => None,
             Job::Peer { from, at, envelope } => {
                 self.metrics.stage(Stage::Queue, now.saturating_duration_since(at));
                 if let Some(answered) = self.round_trips.answered(from, &envelope.message, at) {

@@ -9,6 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use driftkv_core::id::CommitNo;
+use driftkv_core::message::Message;
 use driftkv_core::store::StoreError;
 use tokio::sync::mpsc;
 
@@ -25,6 +26,7 @@ pub(super) struct Sync {
     asks: Option<std_mpsc::SyncSender<()>>,
     done: mpsc::Receiver<CommitNo>,
     is_running: bool,
+    liveness: Liveness,
 }
 
 impl Sync {
@@ -42,6 +44,7 @@ impl Sync {
     ) -> std::io::Result<Sync> {
         let (asks, asked) = std_mpsc::sync_channel::<()>(1);
         let (finished, done) = mpsc::channel(1);
+        let sync = Sync { asks: Some(asks), done, is_running: false, liveness: liveness.clone() };
         let life = move || -> Result<(), StoreError> {
             let mut pause = Duration::ZERO;
             loop {
@@ -79,7 +82,7 @@ impl Sync {
             Err(_) => die(&"the sync thread panicked"),
         };
         thread::Builder::new().name("driftkv-sync".to_owned()).spawn(guarded)?;
-        Ok(Sync { asks: Some(asks), done, is_running: false })
+        Ok(sync)
     }
 
     /// Waits until the thread has closed the log and ended.
@@ -94,6 +97,14 @@ impl Sync {
         if !self.is_running {
             self.is_running = self.asks.as_ref().is_some_and(|asks| asks.try_send(()).is_ok());
         }
+    }
+
+    /// Whether a peer's message must stay unanswered, because the running sync is stuck. Peers avoid a node only while it
+    /// answers none of these requests. One answer to a probe would bring their puts back here.
+    pub(super) fn must_ignore(&self, message: &Message) -> bool {
+        use Message::{FenceAsk, Fetch, Forward, Replicate};
+        let is_request = matches!(message, FenceAsk { .. } | Forward { .. } | Replicate(_) | Fetch(_));
+        is_request && self.is_running && self.liveness.is_stuck()
     }
 
     /// Waits for the running sync and returns the newest durable commit. Waits forever if no sync

@@ -22,6 +22,7 @@ mod regions;
 mod rolling;
 mod secured;
 mod seen;
+mod stalls;
 mod starts;
 mod store;
 mod storm;
