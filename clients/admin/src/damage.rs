@@ -1,10 +1,11 @@
 //! The damaged keys of all members, and the order to give some of them up.
 //! Invariant: a key counts as lost only if every member that has damaged it says so, and all members have answered.
+//! They must also reach the regions that share its bucket.
 //! Not here: which keys to give up, and messages for people (`cli/commands/src/damage.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use driftkv_proto::v1::{DamageReply, DamageRequest, GiveUpRequest, KeyName, Layout, Member};
+use driftkv_proto::v1::{DamageReply, DamageRequest, GiveUpRequest, KeyName, Layout, Member, RegionStatus};
 
 use crate::buckets::is_unknown_call;
 use crate::view::View;
@@ -37,7 +38,9 @@ pub struct DamagedKey {
     pub holders: Vec<AdminEndpoint>,
     /// Whether it cannot heal.
     pub is_lost: bool,
-    /// The names of the members that may still have a good copy.
+    /// Whether its bucket may be exchanged with another region.
+    pub is_shared: bool,
+    /// The names of the members that may still have a good copy, and such regions as `region NAME`.
     pub waits_for: BTreeSet<String>,
 }
 
@@ -65,7 +68,9 @@ impl Damage {
             return Err(Error::Nobody(failures));
         }
         silent.sort();
-        Ok(Damage { old, ..Damage::of(&view.layout, replies, silent) })
+        let mut damage = Damage { old, ..Damage::of(&view.layout, replies, silent) };
+        damage.keys.iter_mut().for_each(|key| key.wait_for_regions(view));
+        Ok(damage)
     }
 
     fn of(layout: &Layout, replies: Vec<(AdminEndpoint, DamageReply)>, silent: Vec<String>) -> Damage {
@@ -88,6 +93,23 @@ impl Damage {
             }
         }
         Damage { keys: keys.into_values().collect(), unlisted_count, silent, old: Vec::new() }
+    }
+}
+
+impl DamagedKey {
+    /// Adds the regions that may have a good copy, and that a holder cannot ask. A key without a name may be in any bucket.
+    fn wait_for_regions(&mut self, view: &View) {
+        let buckets = view.layout.regions.iter().flat_map(|regions| &regions.buckets);
+        let buckets = buckets.filter(|bucket| self.name.as_ref().is_none_or(|name| name.bucket == bucket.name));
+        let linked: BTreeSet<&String> = buckets.flat_map(|bucket| &bucket.linked).collect();
+        self.is_shared = !linked.is_empty();
+        let holders = view.members().filter(|(at, _)| self.holders.iter().any(|holder| holder.address == at.address));
+        let is_away =
+            |region: &&RegionStatus| linked.contains(&region.name) && (!region.is_reachable || region.is_refused);
+        for region in holders.flat_map(|(_, status)| &status.regions).filter(is_away) {
+            self.is_lost = false;
+            self.waits_for.insert(format!("region {}", region.name));
+        }
     }
 }
 

@@ -31,6 +31,12 @@ pub async fn run(args: &GiveUpArgs, output: Output, view: &View) -> Result<(), F
     let mut given_up = Vec::new();
     let outcome = carry_out(args, view, damage, &mut given_up).await;
     print(output, &given_up, false)?;
+    if given_up.iter().any(|key| key.is_shared) {
+        style::note(
+            "What other regions have of these keys may return only with their weekly full sync. Reads here can miss it \
+             until then, even after `region wait`.",
+        );
+    }
     let left =
         outcome.map_err(|failure| failure.and_hint("More keys may have been given up. Repeat this to finish."))?;
     if left.keys.iter().any(|key| args.positions.contains(&key.position) || is_chosen(args, key)) {

@@ -179,3 +179,35 @@ fn copies_that_each_have_another_damaged_record_are_restored_whole_if_that_is_as
         assert_eq!(site.driftkv(&format!("get {key} -r 3")).ended(0).text(), format!("value-of-{key}"));
     }
 }
+
+#[test]
+fn a_shared_key_is_not_lost_while_its_other_region_is_away() {
+    let alone = ["--replication-factor", "1", "--read-quorum", "1", "--write-quorum", "1"];
+    let ((eu, [eu_node]), (us, [us_node])) = (Site::start_with(&alone), Site::start_with(&alone));
+    eu.driftkv(&format!("region add us {} --as eu -b default", us_node.client)).ended(0);
+    us.driftkv(&format!("region add eu {} --as us -b default", eu_node.client)).ended(0);
+    for put in ["put anna value-of-anna", "put bert value-of-bert", "put carl value-of-carl -b local"] {
+        eu.driftkv(put).ended(0);
+    }
+    eu.driftkv("region wait us --timeout 60s").ended(0);
+    seal(&eu, &["n0"], "value-of-");
+    drop((eu_node, us_node));
+    ["anna", "bert", "carl"].iter().for_each(|key| flip(&eu, "n0", &format!("value-of-{key}")));
+    let again = [&alone[..], &["--replicas", "1"]].concat();
+    let _eu_node = eu.node(0, &again);
+    wait_for("the key of the bucket that is not shared to be given up", || {
+        eu.driftkv("get carl -b local --timeout 1s");
+        eu.driftkv("damage give-up --all");
+        if eu.driftkv("get carl -b local --timeout 1s").code == 3 { Ok(()) } else { Err("it is damaged".to_owned()) }
+    });
+    let waiting = in_order(["anna", "bert"].map(|key| listed(key, &["n0"], &["region us"])));
+    wait_for_damage(&eu, &["anna", "bert"], &waiting);
+    eu.driftkv("damage give-up --all").ended(0).shows(&["gave up 0 keys"]).reports(&["2 other keys may still heal"]);
+    let give_up_anna = format!("damage give-up {}", position("anna"));
+    eu.driftkv(&give_up_anna).ended(5).reports(&["waits for region us", "nothing was changed"]);
+    eu.driftkv(&format!("{give_up_anna} --force")).ended(0).reports(&["weekly full sync"]);
+
+    let _us_node = us.node(0, &again);
+    wait_for_damage(&eu, &[], &json!([]));
+    eu.driftkv("get bert").ended(0).shows(&["value-of-bert"]);
+}
