@@ -229,6 +229,9 @@ async fn shared_keys_heal_from_another_region_however_many_others_are_lost() {
     let node = &mut clusters[0].nodes[0];
     assert!(node.stop().success());
     let damaged = [flip(node, "IN-BOTH-REGIONS"), flip(node, "ONLY-HERE")].concat();
+    // Compaction may have moved some of the keys to the open segment, which has a summary after a stop.
+    let open = segments::open(&node.data).unwrap();
+    ["IN-BOTH-REGIONS", "ONLY-HERE"].iter().flat_map(|text| open.find(text)).for_each(|at| open.flip(at + 2));
     node.start();
     are_compacted(&damaged).await;
     let is_lost = async || (node.status().await?.store?.keys_lost == 2_530).then_some(());
