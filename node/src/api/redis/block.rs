@@ -75,9 +75,10 @@ impl Block {
 }
 
 impl Session {
-    /// Whether a `WATCH` or a `MULTI` waits for its `EXEC`.
+    /// Whether a `WATCH` or a `MULTI` waits for its `EXEC`. A refused `WATCH` does too, because a new connection
+    /// would run its block unguarded.
     pub(super) fn is_in_transaction(&self) -> bool {
-        self.block.is_some() || self.watch.key.is_some()
+        self.block.is_some() || self.watch.key.is_some() || self.watch.refusal.is_some()
     }
 
     pub(super) fn begin_block(&mut self) -> Result<Frame, Frame> {

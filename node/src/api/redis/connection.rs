@@ -14,7 +14,8 @@ use tokio::sync::watch;
 use tonic::transport::server::Connected;
 
 use super::batch::Batch;
-use super::parser::Parser;
+use super::block::Block;
+use super::parser::{Parser, ProtocolError};
 use super::session::Session;
 use super::{RedisApi, is_set, writer};
 use crate::connections::Connection;
@@ -103,6 +104,14 @@ impl Served {
                 Ok(None) => {
                     self.run_batch().await?;
                     self.flush().await?;
+                }
+                // Closing would send the rest of the transaction to a new connection, as after a stop.
+                Err(ProtocolError::TooLarge(..)) if self.session.is_in_transaction() => parser.skip_request(),
+                // Lettuce expects no reply before it has written the whole request.
+                Err(error @ ProtocolError::Skipped(..)) => {
+                    self.run_batch().await?;
+                    self.session.block.iter_mut().for_each(Block::spoil);
+                    self.reply(&Frame::error(error)).await?;
                 }
                 Err(error) => break error.to_string(),
             }

@@ -35,6 +35,9 @@ pub(super) enum ProtocolError {
     LongLine,
     #[error("the request is beyond the limit of driftkv, which is {} words and {} bytes", .0, .1)]
     TooLarge(usize, usize),
+    /// The end of what [`Parser::skip_request`] drops. Unlike after the others, the next request can be read.
+    #[error("the request is beyond the limit of driftkv, which is {} words and {} bytes", .0, .1)]
+    Skipped(usize, usize),
 }
 
 /// The request that is being read.
@@ -47,11 +50,15 @@ pub(super) struct Parser {
     bytes: usize,
     /// How many bytes at the front of the input have no line end.
     searched: usize,
+    is_skipping: bool,
 }
 
 impl Parser {
     /// Takes the next request off `input`, or as much of it as is there. A request has at least one word.
     pub(super) fn next(&mut self, input: &mut BytesMut, limits: Limits) -> Result<Option<Vec<Bytes>>, ProtocolError> {
+        if self.is_skipping {
+            return if self.skip(input)? { Err(ProtocolError::Skipped(limits.words, limits.bytes)) } else { Ok(None) };
+        }
         while self.missing == 0 {
             let Some(&first) = input.first() else { return Ok(None) };
             if first == b'*' {
@@ -82,18 +89,44 @@ impl Parser {
         if self.missing > 0 { self.bytes + size_of_val(self.words.as_slice()) } else { 0 }
     }
 
-    fn bulk(&mut self, input: &mut BytesMut, limits: Limits) -> Result<Option<Bytes>, ProtocolError> {
-        let length = match (self.length, input.first()) {
-            (Some(length), _) => length,
-            (None, None) => return Ok(None),
+    /// Drops the rest of a request that was [`ProtocolError::TooLarge`], as it arrives.
+    pub(super) fn skip_request(&mut self) {
+        (self.words, self.bytes, self.is_skipping) = (Vec::new(), 0, true);
+    }
+
+    /// Returns whether the request has ended.
+    fn skip(&mut self, input: &mut BytesMut) -> Result<bool, ProtocolError> {
+        while self.missing > 0 {
+            let Some(length) = self.bulk_length(input)? else { return Ok(false) };
+            let dropped = length.min(input.len());
+            input.advance(dropped);
+            self.length = Some(length - dropped);
+            let Some(end) = input.get(..2) else { return Ok(false) };
+            if end != b"\r\n" {
+                return Err(ProtocolError::BulkEnd);
+            }
+            input.advance(2);
+            (self.length, self.missing) = (None, self.missing - 1);
+        }
+        self.is_skipping = false;
+        Ok(true)
+    }
+
+    fn bulk_length(&mut self, input: &mut BytesMut) -> Result<Option<usize>, ProtocolError> {
+        match (self.length, input.first()) {
+            (Some(_), _) | (None, None) => {}
             (None, Some(b'$')) => {
-                let Some(length) = self.header(input, ProtocolError::BulkLength)? else { return Ok(None) };
-                let length = usize::try_from(length).map_err(|_| ProtocolError::BulkLength)?;
-                limits.check(0, self.bytes.saturating_add(length))?;
-                *self.length.insert(length)
+                let length = self.header(input, ProtocolError::BulkLength)?;
+                self.length = length.map(usize::try_from).transpose().map_err(|_| ProtocolError::BulkLength)?;
             }
             (None, Some(other)) => return Err(ProtocolError::NoBulk(*other)),
-        };
+        }
+        Ok(self.length)
+    }
+
+    fn bulk(&mut self, input: &mut BytesMut, limits: Limits) -> Result<Option<Bytes>, ProtocolError> {
+        let Some(length) = self.bulk_length(input)? else { return Ok(None) };
+        limits.check(0, self.bytes.saturating_add(length))?;
         let Some((word, end)) = input.get(..length + 2).map(|all| all.split_at(length)) else { return Ok(None) };
         if end != b"\r\n" {
             return Err(ProtocolError::BulkEnd);

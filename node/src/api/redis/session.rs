@@ -36,13 +36,28 @@ pub(super) struct Session {
     pub(super) block: Option<Block>,
     pub(super) watch: Watch,
     pub(super) has_quit: bool,
+    /// Whether the open block has refused a change of the connection. The client may believe in that change, so the
+    /// connection ends with the block, and the client sets up a new one as it believes.
+    ends_with_block: bool,
 }
 
 impl Session {
     pub(super) fn new(api: Arc<RedisApi>, info: ConnectInfo) -> Session {
         let (id, pass) = (api.last_client_id.fetch_add(1, Ordering::Relaxed) + 1, api.identity.security.is_none());
         let (pass, protocol, watch) = (pass.then(AuthContext::default), Protocol::Resp2, Watch::default());
-        Session { api, info, pass, id, name: None, protocol, database: 0, block: None, watch, has_quit: false }
+        Session {
+            api,
+            info,
+            pass,
+            id,
+            name: None,
+            protocol,
+            database: 0,
+            block: None,
+            watch,
+            has_quit: false,
+            ends_with_block: false,
+        }
     }
 
     /// How large the next request may be.
@@ -76,11 +91,12 @@ impl Session {
 
     /// Answers any command, after all earlier ones have ended.
     pub(super) async fn answer(&mut self, words: Vec<Bytes>) -> Frame {
+        self.ends_with_block |= self.block.is_some() && is_one_of(&words, &["SELECT", "HELLO", "AUTH"]);
         let checked = self.check(&words);
         let reply = match (checked, &mut self.block) {
             (Err(error), block) => {
                 block.iter_mut().for_each(Block::spoil);
-                self.has_quit |= turns_replies_off(&words);
+                self.has_quit |= turns_replies_off(&words) || is_one_of(&words, &["RESET"]);
                 Err(error)
             }
             (Ok(command), Some(block)) if command.is_none_or(|command| !command.ends_queueing()) => {
@@ -92,6 +108,7 @@ impl Session {
                 Err(error) => Err(error),
             },
         };
+        self.has_quit |= self.ends_with_block && self.block.is_none();
         reply.unwrap_or_else(|error| error)
     }
 
@@ -284,6 +301,10 @@ impl Session {
         self.pass = Some(pass);
         Ok(())
     }
+}
+
+fn is_one_of(words: &[Bytes], names: &[&str]) -> bool {
+    words.first().is_some_and(|word| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes())))
 }
 
 /// Such a client does not wait for the refusal, and would take each later reply for that of another command.

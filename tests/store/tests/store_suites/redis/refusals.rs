@@ -49,3 +49,32 @@ async fn a_client_that_turns_replies_off_gets_none_that_it_could_mistake() {
     }
     expect(&mut connect(&cluster, 0).await, &[("CLIENT REPLY ON", "ERR*"), ("GET k", "nil")]).await;
 }
+
+#[tokio::test]
+async fn a_connection_ends_before_it_can_go_on_without_a_refused_change() {
+    let cluster = start(Shape::of(3)).await;
+    expect(&mut connect(&cluster, 0).await, &[("SET k v", "OK")]).await;
+    for change in ["SELECT 1", "hello 3", "AUTH default secret"] {
+        let mut connection = connect(&cluster, 0).await;
+        expect(&mut connection, &[("MULTI", "OK"), (change, "ERR*"), ("DEL k", "QUEUED")]).await;
+        connection.send(b"EXEC\r\nFLUSHDB\r\n").await.unwrap();
+        assert!(connection.receive().await.unwrap().to_string().starts_with("EXECABORT"));
+        assert!(connection.receive().await.is_err(), "{change}");
+    }
+    let mut connection = connect(&cluster, 0).await;
+    expect(&mut connection, &[("SELECT 1", "OK"), ("RESET", "ERR unknown command*")]).await;
+    assert!(connection.receive().await.is_err());
+    expect(&mut connect(&cluster, 0).await, &[("GET k", "v")]).await;
+}
+
+#[tokio::test]
+async fn a_request_that_is_too_large_aborts_its_block_and_keeps_the_connection() {
+    let cluster = start(Shape::of(3)).await;
+    let mut connection = connect(&cluster, 0).await;
+    for line in [format!("SET k {} EX 9", "x".repeat(7 << 20)), format!("SADD k{}", " m".repeat(1 << 17))] {
+        expect(&mut connection, &[("MULTI", "OK"), ("INCR n", "QUEUED")]).await;
+        let reply = super::ask(&mut connection, &line).await;
+        assert!(reply.starts_with("ERR the request is beyond the limit"), "{reply}");
+        expect(&mut connection, &[("INCR n", "QUEUED"), ("EXEC", "EXECABORT*"), ("EXISTS k n", "0")]).await;
+    }
+}

@@ -15,11 +15,14 @@ async fn a_stop_lets_open_transactions_end_and_does_not_wait_for_an_abandoned_on
     expect(&mut abandoned, &[("MULTI", "OK"), ("INCR a", "QUEUED")]).await;
     expect(&mut queueing, &[("MULTI", "OK"), ("INCR q", "QUEUED")]).await;
     expect(&mut watching, &[("WATCH w", "OK")]).await;
+    let mut refused = connect(&cluster, 0).await;
+    expect(&mut refused, &[("WATCH a b", "ERR*")]).await;
 
     signal(cluster.nodes[0].pid(), Signal::TERM);
     assert!(idle.receive().await.is_err());
     queueing.send(b"INCR q\r\nEXEC\r\n").await.unwrap();
     watching.send(b"MULTI\r\nINCR w\r\nEXEC\r\n").await.unwrap();
+    expect(&mut refused, &[("MULTI", "OK"), ("INCR a", "QUEUED"), ("EXEC", "EXECABORT*")]).await;
     for (connection, replies) in [(&mut queueing, &["QUEUED", "[1, 2]"][..]), (&mut watching, &["OK", "QUEUED", "[1]"])]
     {
         for wanted in replies {
