@@ -151,15 +151,19 @@ impl dyn Disk + '_ {
 
     /// Does the same, but fails if the disk reads nothing at all, which says nothing about the data.
     pub(crate) fn read_unless_outage(&self, file: FileId, at: u64, bytes: u64) -> Result<Vec<u8>, Error> {
-        let probe = || {
+        let probe = |is_missing: bool| {
+            // The anchor is open, so it stays readable when the whole folder has left its path.
+            if is_missing && !self.is_named(ANCHOR).map_err(self.failed(ANCHOR))? {
+                return Err(self.failed(ANCHOR)(io::Error::other("it is gone; was its folder moved or unmounted?")));
+            }
             self.forget(ANCHOR);
             self.read_vec(ANCHOR, 0, PAGE).or_else(|_| self.read_vec(ANCHOR, PAGE, PAGE))
         };
-        self.read_vec(file, at, bytes).or_else(|_| {
+        self.read_vec(file, at, bytes).or_else(|error| {
             // An outage may end or begin during the read, so the disk must answer before and after it.
-            probe()?;
+            probe(matches!(error, Error::Io { error, .. } if error.kind() == ErrorKind::NotFound))?;
             let content = self.read_around_damage(file, at, bytes)?;
-            probe().map(|_| content)
+            probe(content.is_empty()).map(|_| content)
         })
     }
 

@@ -308,6 +308,22 @@ fn a_disk_that_reads_nothing_for_a_while_costs_no_record() {
 }
 
 #[test]
+fn a_segment_is_not_missing_because_its_folder_has_moved() {
+    let directory = tempfile::tempdir().unwrap();
+    let [here, there] = ["here", "there"].map(|name| directory.path().join(name));
+    std::fs::create_dir(&here).unwrap();
+    let disk: &dyn Disk = &crate::Folder::new(&here);
+    [ANCHOR, 1].into_iter().for_each(|file| disk.allocate(file, 8_192).unwrap());
+    // This keeps the anchor open. The segment is not, as in a log with many of them.
+    disk.read_vec(ANCHOR, 0, 1).unwrap();
+    std::fs::rename(&here, &there).unwrap();
+    assert!(matches!(disk.read_unless_outage(1, 0, 4_096), Err(Error::Io { .. })));
+    std::fs::rename(&there, &here).unwrap();
+    disk.remove(1).unwrap();
+    assert!(disk.read_unless_outage(1, 0, 4_096).unwrap().is_empty());
+}
+
+#[test]
 fn a_bad_sector_is_not_read_again_for_each_of_its_records() {
     let (disk, log, mut writer, map) = with_small_records();
     let sealed = disk.state().files.range(SUMMARIES..).next().unwrap().0 - SUMMARIES;
