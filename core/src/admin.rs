@@ -74,7 +74,7 @@ impl Node {
             AdminRequest::Inspect(key) => {
                 self.inspect(store, &key)?.map(Box::new).map_or_else(damaged, AdminReply::Inspected)
             }
-            AdminRequest::Damage => self.healing.list(store, &self.shared)?,
+            AdminRequest::Damage => self.healing.list(store, &self.shared, &|id| self.regions.shares(id.label))?,
             AdminRequest::GiveUp(positions) => match self.healing.give_up(store, &self.shared, token, &positions) {
                 Ok(()) => return Ok(()),
                 Err(why) => AdminReply::Refused(why),

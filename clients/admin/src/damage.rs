@@ -1,6 +1,6 @@
 //! The damaged keys of all members, and the order to give some of them up.
 //! Invariant: a key counts as lost only if every member that has damaged it says so, and all members have answered.
-//! They must also reach the regions that share its bucket.
+//! They must also reach the regions that share its bucket, and all nodes of those must report.
 //! Not here: which keys to give up, and messages for people (`cli/commands/src/damage.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftkv_proto::v1::{DamageReply, DamageRequest, GiveUpRequest, KeyName, Layout, Member, RegionStatus};
 
 use crate::buckets::is_unknown_call;
+use crate::regions::{Summary, summarize};
 use crate::view::View;
 use crate::{AdminEndpoint, Error, ask, ask_all};
 
@@ -69,7 +70,11 @@ impl Damage {
         }
         silent.sort();
         let mut damage = Damage { old, ..Damage::of(&view.layout, replies, silent) };
-        damage.keys.iter_mut().for_each(|key| key.wait_for_regions(view));
+        let members: Vec<_> = view.members().map(|(_, status)| status).collect();
+        let is_partial = |region: &Summary| region.receiving.is_none_or(|theirs| theirs.nodes < theirs.members);
+        let regions = summarize(&members, view.layout.replication_factor).into_iter();
+        let partial: BTreeSet<String> = regions.filter(is_partial).map(|region| region.name).collect();
+        damage.keys.iter_mut().for_each(|key| key.wait_for_regions(view, &partial));
         Ok(damage)
     }
 
@@ -98,14 +103,17 @@ impl Damage {
 
 impl DamagedKey {
     /// Adds the regions that may have a good copy, and that a holder cannot ask. A key without a name may be in any bucket.
-    fn wait_for_regions(&mut self, view: &View) {
+    /// `partial`: the regions in which a node is silent, which may be the one with the copy.
+    fn wait_for_regions(&mut self, view: &View, partial: &BTreeSet<String>) {
         let buckets = view.layout.regions.iter().flat_map(|regions| &regions.buckets);
         let buckets = buckets.filter(|bucket| self.name.as_ref().is_none_or(|name| name.bucket == bucket.name));
         let linked: BTreeSet<&String> = buckets.flat_map(|bucket| &bucket.linked).collect();
         self.is_shared = !linked.is_empty();
         let holders = view.members().filter(|(at, _)| self.holders.iter().any(|holder| holder.address == at.address));
-        let is_away =
-            |region: &&RegionStatus| linked.contains(&region.name) && (!region.is_reachable || region.is_refused);
+        let is_away = |region: &&RegionStatus| {
+            linked.contains(&region.name)
+                && (!region.is_reachable || region.is_refused || partial.contains(&region.name))
+        };
         for region in holders.flat_map(|(_, status)| &status.regions).filter(is_away) {
             self.is_lost = false;
             self.waits_for.insert(format!("region {}", region.name));

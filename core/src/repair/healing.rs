@@ -254,11 +254,18 @@ impl Healing {
         Ok(Witness { states, cursor, applied, newest, has_superseded, is_damaged: false })
     }
 
-    /// The damaged records for an operator, the lost ones first.
-    pub(crate) fn list(&self, store: &dyn Store, shared: &Shared) -> Result<AdminReply, StoreError> {
+    /// The damaged records for an operator, the lost ones first. Of these, the shared ones come last, because they may
+    /// wait for a region, and must not hide those that can be given up.
+    pub(crate) fn list(
+        &self,
+        store: &dyn Store,
+        shared: &Shared,
+        is_shared: &dyn Fn(&RecordId) -> bool,
+    ) -> Result<AdminReply, StoreError> {
         let is_lost = |id: &RecordId| self.is_lost(*id);
         let others = store.damaged(RecordId::default(), 2 * LISTED_MAX).into_iter().map(|entry| entry.id);
-        let ids = self.verdicts.keys().copied().filter(is_lost).chain(others.filter(|id| !is_lost(id)));
+        let lost = self.lost().filter(|id| !is_shared(id)).chain(self.lost().filter(is_shared));
+        let ids = lost.chain(others.filter(|id| !is_lost(id)));
         let one = |id: RecordId| {
             let key = store.damaged_key(id)?.and_then(|place| Key::from_storage_key(&place));
             let waits_for = self.verdicts.get(&id).map(|verdict| verdict.waits_for.clone());

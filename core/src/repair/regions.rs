@@ -129,6 +129,11 @@ impl Regions {
         asker.answer(shared, Release::Now, RegionAnswer::Outcomes(Vec::new(), String::new()));
     }
 
+    /// Whether records with this label may be exchanged with another region.
+    pub(crate) fn shares(&self, label: u32) -> bool {
+        self.partners.values().any(|partner| partner.labels.contains(&label))
+    }
+
     fn on_reply(&mut self, store: &dyn Store, shared: &mut Shared, name: &str, reply: RegionReply) {
         let RegionReply { op, token, answer } = reply;
         let is_heard = match answer {
@@ -306,7 +311,7 @@ impl Observer for Regions {
     }
 
     fn on_damaged_discarded(&mut self, _: PartitionId, entry: &Entry, is_healed: bool) {
-        if !is_healed && self.partners.values().any(|partner| partner.labels.contains(&entry.id.label)) {
+        if !is_healed && self.shares(entry.id.label) {
             self.upkeep.want(entry.id);
         }
     }

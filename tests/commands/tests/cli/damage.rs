@@ -211,3 +211,32 @@ fn a_shared_key_is_not_lost_while_its_other_region_is_away() {
     wait_for_damage(&eu, &[], &json!([]));
     eu.driftkv("get bert").ended(0).shows(&["value-of-bert"]);
 }
+
+#[test]
+fn a_shared_key_is_not_lost_while_a_node_of_its_other_region_is_away() {
+    let single = ["--replication-factor", "1", "--read-quorum", "1", "--write-quorum", "1"];
+    let ((eu, [eu_node]), (us, [us_node, _second, third])) = (Site::start_with(&single), Site::start_with(&single));
+    eu.driftkv(&format!("region add us {} --as eu -b default", us_node.client)).ended(0);
+    us.driftkv(&format!("region add eu {} --as us -b default", eu_node.client)).ended(0);
+    let keys: Vec<String> = (10..40).map(|number| format!("k{number}")).collect();
+    for key in &keys {
+        eu.driftkv(&format!("put {key} value-of-{key}")).ended(0);
+    }
+    eu.driftkv("region wait us --timeout 60s").ended(0);
+    seal(&eu, &["n0"], "value-of-");
+    drop((eu_node, third));
+    keys.iter().for_each(|key| flip(&eu, "n0", &format!("value-of-{key}")));
+    let _eu_node = eu.node(0, &[&single[..], &["--replicas", "1"]].concat());
+    wait_for("some keys to heal from the nodes that run", || {
+        let heals = |key: &&String| eu.driftkv(&format!("get {key} --timeout 1s")).code == 0;
+        if keys.iter().filter(heals).count() > 0 { Ok(()) } else { Err("none has".to_owned()) }
+    });
+    eu.driftkv("damage").ended(0).shows(&["waits for region us"]);
+    eu.driftkv("damage give-up --all").ended(0).shows(&["gave up 0 keys"]);
+
+    let _third = us.node(2, &[&single[..], &["--replicas", "3"]].concat());
+    wait_for_damage(&eu, &[], &json!([]));
+    for key in &keys {
+        eu.driftkv(&format!("get {key}")).ended(0).shows(&[&format!("value-of-{key}")]);
+    }
+}
