@@ -53,17 +53,23 @@ impl Kv for Unary {
     }
 
     async fn put(&self, request: Request<v1::PutRequest>) -> Result<Response<v1::PutReply>, Status> {
-        let (call, request) = split(request);
+        let is_repeated = is_repeated(&request, &request.get_ref().request_id);
+        let (call, mut request) = split(request);
+        request.is_retry |= is_repeated;
         Ok(Response::new(self.0.put(call, request).await?))
     }
 
     async fn delete(&self, request: Request<v1::DeleteRequest>) -> Result<Response<v1::PutReply>, Status> {
-        let (call, request) = split(request);
+        let is_repeated = is_repeated(&request, &request.get_ref().request_id);
+        let (call, mut request) = split(request);
+        request.is_retry |= is_repeated;
         Ok(Response::new(self.0.delete(call, request).await?))
     }
 
     async fn update(&self, request: Request<v1::UpdateRequest>) -> Result<Response<v1::MapReply>, Status> {
-        let (call, request) = split(request);
+        let is_repeated = is_repeated(&request, &request.get_ref().request_id);
+        let (call, mut request) = split(request);
+        request.is_retry |= is_repeated;
         Ok(Response::new(self.0.update(call, request).await?))
     }
 
@@ -94,6 +100,12 @@ impl Kv for Unary {
         // `KvService` takes sessions before they get here.
         Err(Status::internal("a session has reached the generated server; this is a bug in driftkv"))
     }
+}
+
+/// Whether a proxy says that it has sent this write before. Istio repeats calls by default, and the client never knows.
+fn is_repeated<T>(request: &Request<T>, request_id: &[u8]) -> bool {
+    let count = request.metadata().get("x-envoy-attempt-count").and_then(|count| count.to_str().ok());
+    !request_id.is_empty() && count.and_then(|count| count.parse::<u32>().ok()).is_some_and(|count| count > 1)
 }
 
 fn split<T>(request: Request<T>) -> (CallInfo, T) {

@@ -119,6 +119,22 @@ async fn a_failure_carries_code_numbers_and_standard_details_over_the_wire() {
 }
 
 #[tokio::test]
+async fn an_update_that_a_proxy_repeats_is_a_retry() {
+    let (kv, mut inbox) = start_raw().await;
+    for (count, id_bytes, is_retry) in [("1", 16, false), ("2", 16, true), ("2", 0, false)] {
+        let request_id = Bytes::from(vec![7; id_bytes]);
+        let update = v1::UpdateRequest { key: "k".into(), clear: true, request_id, ..Default::default() };
+        let (mut kv, mut request) = (kv.clone(), tonic::Request::new(update));
+        request.metadata_mut().insert("x-envoy-attempt-count", count.parse().unwrap());
+        let call = tokio::spawn(async move { kv.update(request).await });
+        let (put, to) = asked_put(&mut inbox).await;
+        assert_eq!(put.is_retry, is_retry, "{count} {id_bytes}");
+        to.send(Err(Failure::ShuttingDown { maybe_applied: false }));
+        soon(call).await.unwrap().unwrap_err();
+    }
+}
+
+#[tokio::test]
 async fn a_request_that_makes_no_sense_is_refused_without_the_engine() {
     let (mut kv, mut inbox) = start_raw().await;
     let wrong = v1::PutRequest { key: "k".into(), request_id: "short".into(), ..Default::default() };
