@@ -184,6 +184,20 @@ fn a_key_does_not_look_deleted_because_only_fallbacks_answer() {
 }
 
 #[test]
+fn fallbacks_do_not_make_a_bookmark_forget_a_delete() {
+    let mut net = five();
+    let (owners, others) = net.owners();
+    net.replace(owners[0], "old", None);
+    net.put(owners[0], 100, Put { intent: Intent::OverwriteAll, value: None, ..put_of("", 100) });
+    let since = net.bookmark(others[0]);
+    owners.iter().for_each(|owner| net.cut(*owner));
+    net.watch(others[0], 1, &since, 3_000);
+    net.pass(8_000);
+    let outcome = net.watched.remove(&1).unwrap();
+    assert!(matches!(outcome, Err(Failure::QuorumNotReached { .. })), "{outcome:?}");
+}
+
+#[test]
 fn a_key_with_more_writers_than_a_bookmark_holds_does_not_look_deleted() {
     let mut net = five();
     let (owners, others) = net.owners();

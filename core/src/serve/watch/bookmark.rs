@@ -11,7 +11,8 @@
 //! contexts have no order, and only the hash counts.
 //!
 //! Fallbacks hold nothing of most keys, so a read that needed them is often behind, and shows no delete by that. If it
-//! is the last one, the watch fails, and its client goes on with the same bookmark.
+//! is the last one, the watch fails, and its client goes on with the same bookmark. That holds even if it shows the
+//! same, because its bookmark would know less, and a deleted value could then pass for a new one.
 
 use std::sync::Arc;
 
@@ -120,7 +121,7 @@ impl Since {
         let is_time_up = is_last && !planted(Bug::BehindNeverAnswers);
         let is_changed = differs && (!is_behind || is_time_up || planted(Bug::BehindAnswersAtOnce));
         (is_changed || is_last).then(|| match &seen.shortfall {
-            Some(failure) if is_changed && is_behind => Err(failure.clone()),
+            Some(failure) if is_behind => Err(failure.clone()),
             _ => Ok(Watched { reply: Arc::clone(&seen.reply), is_changed, bookmark: seen.bookmark.clone() }),
         })
     }
