@@ -1747,7 +1747,7 @@ pub struct RegionProgress {
     /// writes that it holds for other nodes, and which are not pending yet
     #[prost(uint64, tag = "8")]
     pub hints: u64,
-    /// it exchanges some buckets with that region, and has declared another that is not linked yet
+    /// it has accepted that region, and has declared a bucket with it that is not linked yet
     #[prost(bool, tag = "9")]
     pub is_linking: bool,
 }
@@ -3933,6 +3933,9 @@ pub struct RegionStatus {
     pub state_bytes_sent: u64,
     #[prost(uint64, tag = "14")]
     pub hashes_sent: u64,
+    /// the clock of this process, by which all ages here are measured
+    #[prost(uint64, tag = "15")]
+    pub clock_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionReport {

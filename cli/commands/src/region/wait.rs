@@ -40,7 +40,7 @@ pub(super) enum Step<T> {
 pub async fn run(args: &WaitArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let name = &args.region;
     let (mut arrival, mut refused_at, mut first_id) = (Arrival::new(name), None, None);
-    let step = |Look { view, asked_at, answered_at }: Look<'_>| {
+    let step = |Look { view, asked_at, .. }: Look<'_>| {
         if first_id.as_deref().is_some_and(|id| regions::is_gone(&view.layout, id)) {
             return Err(Failure::conflict(format!("{name} was given up meanwhile")));
         }
@@ -48,7 +48,7 @@ pub async fn run(args: &WaitArgs, endpoints: &Endpoints) -> Result<(), Failure> 
         let (state, problem) = summary(view, name).map_or((State::Linking, None), |it| (it.state, it.problem));
         let problem = problem.map(|problem| format!("; {problem}")).unwrap_or_default();
         refused_at = (state == State::Refused).then(|| refused_at.unwrap_or(asked_at));
-        match arrival.look(&view.layout, &members(view), asked_at, answered_at) {
+        match arrival.look(&view.layout, &members(view)) {
             _ if refused_at.is_some_and(|since| asked_at.saturating_sub(since) >= REFUSAL_MAX) => {
                 Err(Failure::failed(one_line(&format!("{name} is refused{problem}"))))
             }

@@ -6,7 +6,7 @@
 //!
 //! Invariant: a region is not taken for lost while it calls this one, nor soon after a sign of life during its drain.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use driftkv_proto::v1::{Layout, RegionProgress, StatusReply};
@@ -63,16 +63,32 @@ pub enum GiveUp {
 pub struct Arrival {
     region: String,
     layout_version: u64,
-    /// The boot of each member of that layout.
-    boots: Vec<u64>,
     /// The members that have been seen without hints under that layout.
     without_hints: BTreeSet<u64>,
-    /// When the last of them was.
-    hints_gone_at: Option<Duration>,
+    /// Runs from the look after the one at which the last of them was.
+    since_hints: Option<Stopwatch>,
     /// Since when all nodes of the region are known to have no hints and no backlog.
     emptied_at: Option<Duration>,
+    /// Runs from then, or else from the first look.
+    since_emptied: Stopwatch,
     /// When the region has last answered or called, if that was during the wait.
     heard_at: Option<Duration>,
+}
+
+/// Measures time by the clocks of the members, because only that can be compared with the ages that they report. The
+/// caller's clock may run faster or jump, and a member's may stand still. It has the first reading of each boot.
+#[derive(Clone, Debug, Default)]
+struct Stopwatch(BTreeMap<(u64, u64), u64>);
+
+impl Stopwatch {
+    /// The least time that has passed for any member. For one that has started anew, it begins anew.
+    fn read(&mut self, members: &[&StatusReply], region: &str) -> Duration {
+        let passed_ms = members.iter().filter_map(|member| {
+            let clock_ms = view_of(member, region)?.clock_ms;
+            Some(clock_ms.saturating_sub(*self.0.entry((member.incarnation, member.boot)).or_insert(clock_ms)))
+        });
+        Duration::from_millis(passed_ms.min().unwrap_or(0))
+    }
 }
 
 impl Arrival {
@@ -91,17 +107,10 @@ impl Arrival {
         self.heard_at.is_some()
     }
 
-    /// Takes one look at the `members`, which were asked at `asked_at` and had all answered at `answered_at`. It takes
-    /// at least two looks until all has arrived.
+    /// Takes one look at the `members`. It takes at least two looks until all has arrived.
     ///
     /// Errors: what it still waits for.
-    pub fn look(
-        &mut self,
-        layout: &Layout,
-        members: &[&StatusReply],
-        asked_at: Duration,
-        answered_at: Duration,
-    ) -> Result<(), Obstacle> {
+    pub fn look(&mut self, layout: &Layout, members: &[&StatusReply]) -> Result<(), Obstacle> {
         let buckets = buckets_with(layout, &self.region);
         if let Some((bucket, _)) = buckets.iter().find(|(_, is_linked)| !is_linked) {
             return Err(Obstacle::NotLinked { bucket: (*bucket).to_owned() });
@@ -109,35 +118,25 @@ impl Arrival {
         if buckets.is_empty() {
             return Err(Obstacle::NothingShared);
         }
-        self.look_at_ours(layout, members, asked_at, answered_at)
+        self.look_at_ours(layout, members)
     }
 
-    fn look_at_ours(
-        &mut self,
-        layout: &Layout,
-        members: &[&StatusReply],
-        asked_at: Duration,
-        answered_at: Duration,
-    ) -> Result<(), Obstacle> {
+    fn look_at_ours(&mut self, layout: &Layout, members: &[&StatusReply]) -> Result<(), Obstacle> {
         if layout.version != self.layout_version {
             *self = Arrival { layout_version: layout.version, heard_at: self.heard_at, ..Arrival::new(&self.region) };
         }
         let backlogs = backlogs(layout, members, &self.region)?;
-        // A node takes the ages on its disk from the wall clock. If that was set back, they begin anew at its start.
-        let boots: Vec<u64> = backlogs.iter().map(|(member, _)| member.boot).collect();
-        if boots != self.boots {
-            (self.boots, self.hints_gone_at) = (boots, None);
-        }
-        if let Some(gone_at) = self.hints_gone_at {
-            return all_younger(&backlogs, asked_at.saturating_sub(gone_at));
+        if let Some(stopwatch) = &mut self.since_hints {
+            return all_younger(&backlogs, stopwatch.read(members, &self.region));
         }
         self.without_hints.extend(backlogs.iter().filter(|(_, it)| it.hints == 0).map(|(it, _)| it.incarnation));
         no_hints(backlogs.iter().filter(|(member, _)| !self.without_hints.contains(&member.incarnation)))?;
-        self.hints_gone_at = Some(answered_at);
+        self.since_hints = Some(Stopwatch::default());
         Err(Obstacle::Unconfirmed)
     }
 
-    /// Does the same as [`Arrival::look`], and also looks at the backlog of the other region.
+    /// Does the same as [`Arrival::look`], and also looks at the backlog of the other region. The `members` were asked
+    /// at `asked_at`, and had all answered at `answered_at`.
     pub fn look_to_give_up(
         &mut self,
         layout: &Layout,
@@ -145,7 +144,7 @@ impl Arrival {
         asked_at: Duration,
         answered_at: Duration,
     ) -> GiveUp {
-        let ours = self.look_at_ours(layout, members, asked_at, answered_at);
+        let ours = self.look_at_ours(layout, members);
         let ours = no_open_offer(layout, &self.region).and(ours);
         if named(layout, &self.region).is_none() || !buckets_with(layout, &self.region).iter().any(|(_, it)| *it) {
             return GiveUp::AtOnce;
@@ -184,9 +183,11 @@ impl Arrival {
     /// All its nodes must report an empty backlog twice in a row, because one may hand a hint to another between
     /// their reports. A report that has just arrived was made at `made_at` or later.
     fn look_at_theirs(&mut self, members: &[&StatusReply], made_at: Duration, now: Duration) -> Result<(), Obstacle> {
-        let outcome = theirs_empty(members, &self.region, made_at.saturating_sub(self.emptied_at.unwrap_or_default()));
+        let age = made_at.saturating_sub(self.emptied_at.unwrap_or_default());
+        let outcome = theirs_empty(members, &self.region, age.min(self.since_emptied.read(members, &self.region)));
         if outcome.is_ok() && self.emptied_at.is_none() {
-            self.emptied_at = Some(now);
+            (self.emptied_at, self.since_emptied) = (Some(now), Stopwatch::default());
+            self.since_emptied.read(members, &self.region);
             return Err(Obstacle::Unconfirmed);
         }
         self.emptied_at.take_if(|_| matches!(outcome, Err(Obstacle::Receiving { .. })));

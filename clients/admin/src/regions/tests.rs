@@ -53,14 +53,20 @@ fn summary_of(change: impl Fn(u64, &mut RegionStatus)) -> Summary {
     summarize(&members(change).iter().collect::<Vec<_>>(), 3).remove(0)
 }
 
+/// The same members when their clocks show this time.
+fn at_clock(members: &[StatusReply], clock_ms: u64) -> Vec<StatusReply> {
+    let mut members = members.to_vec();
+    members.iter_mut().flat_map(|member| &mut member.regions).for_each(|us| us.clock_ms = clock_ms);
+    members
+}
+
 fn look(arrival: &mut Arrival, layout: &Layout, members: &[StatusReply], second: u64) -> Result<(), Obstacle> {
-    let at = Duration::from_secs(second);
-    arrival.look(layout, &members.iter().collect::<Vec<_>>(), at, at)
+    arrival.look(layout, &at_clock(members, second * 1_000).iter().collect::<Vec<_>>())
 }
 
 fn look_to_give_up(arrival: &mut Arrival, members: &[StatusReply], ms: u64) -> GiveUp {
     let at = Duration::from_millis(ms);
-    arrival.look_to_give_up(&linked(), &members.iter().collect::<Vec<_>>(), at, at)
+    arrival.look_to_give_up(&linked(), &at_clock(members, ms).iter().collect::<Vec<_>>(), at, at)
 }
 
 /// The verdict after three looks.
@@ -148,7 +154,8 @@ fn ages_count_from_when_the_last_hint_was_gone() {
     assert_eq!(look(&mut arrival, &layout, &hinted(1), 0), Err(Obstacle::Hints { node: "n1".to_owned(), hints: 1 }));
     assert_eq!(look(&mut arrival, &layout, &hinted(2), 10), Err(Obstacle::Unconfirmed));
     assert!(matches!(look(&mut arrival, &layout, &busy, 13), Err(Obstacle::Sending { keys: 5, .. })));
-    assert_eq!(look(&mut arrival, &layout, &busy, 14), Ok(()));
+    assert!(matches!(look(&mut arrival, &layout, &busy, 16), Err(Obstacle::Sending { keys: 5, .. })));
+    assert_eq!(look(&mut arrival, &layout, &busy, 17), Ok(()));
 }
 
 #[test]
@@ -160,9 +167,24 @@ fn ages_count_anew_after_the_start_of_a_member_whose_clock_may_have_been_set_bac
         members
     };
     assert_eq!(look(&mut arrival, &layout, &pending(1, 1_000), 0), Err(Obstacle::Unconfirmed));
-    assert_eq!(look(&mut arrival, &layout, &pending(2, 1_000), 10), Err(Obstacle::Unconfirmed));
+    assert!(matches!(look(&mut arrival, &layout, &pending(1, 2_000), 1), Err(Obstacle::Sending { .. })));
+    assert!(matches!(look(&mut arrival, &layout, &pending(2, 1_000), 10), Err(Obstacle::Sending { .. })));
     assert!(matches!(look(&mut arrival, &layout, &pending(2, 11_000), 20), Err(Obstacle::Sending { keys: 1, .. })));
     assert_eq!(look(&mut arrival, &layout, &pending(2, 1_000), 21), Ok(()));
+}
+
+#[test]
+fn nothing_arrives_or_drains_because_the_clocks_of_the_members_stand_still() {
+    let pending = members(|_, us| (ours(us).keys_pending, ours(us).oldest_ms) = (1, 1_000));
+    for (frozen, is_sending) in [(pending, true), (members(|_, _| {}), false)] {
+        let (mut arrival, frozen) = (Arrival::new("us"), frozen.iter().collect::<Vec<_>>());
+        let mut look = |second| {
+            let at = Duration::from_secs(second);
+            arrival.look_to_give_up(&linked(), &frozen, at, at)
+        };
+        assert!([0, 10, 20].into_iter().all(|second| matches!(look(second), GiveUp::Wait(_))));
+        assert_eq!(matches!(look(30), GiveUp::Wait(Obstacle::Sending { .. })), is_sending);
+    }
 }
 
 #[test]
@@ -187,7 +209,7 @@ fn a_region_that_answers_is_given_up_only_when_both_backlogs_have_drained() {
     assert!(matches!(give_up(&members(|_, us| theirs(us).hints = 1), 2_000), GiveUp::Wait(Obstacle::Receiving { .. })));
     let busy = members(|_, us| (ours(us).keys_pending, ours(us).oldest_ms) = (5, 3_000));
     assert!(matches!(give_up(&busy, 2_000), GiveUp::Wait(Obstacle::Sending { .. })));
-    assert_eq!(give_up(&busy, 4_000), GiveUp::Drained);
+    assert_eq!(give_up(&busy, 8_000), GiveUp::Drained);
 }
 
 #[test]

@@ -71,7 +71,7 @@ impl Greetings {
         let (now, timeout_ms) = (shared.now(), shared.region_timeout_ms());
         for (name, greeter) in self.of.iter_mut().filter(|(_, greeter)| greeter.greet_at <= now) {
             let partner = partners.values().find(|partner| partner.name == *name);
-            let progress = progress(shared, partner, hints);
+            let progress = progress(shared, name, partner, hints);
             if let Some(link) = shared.links.of.get_mut(name) {
                 // Two full regions refuse each other's keys, and only reaping can end that. So it must not wait for them.
                 let is_catching_up = partner.is_some_and(|partner| partner.is_catching_up(now));
@@ -194,11 +194,12 @@ impl Greetings {
                 problem: problem(shared, name, link, partner).unwrap_or_default(),
                 silent_ms: link.answered_at.until(now),
                 round_trip_ms: link.round_trip_ms,
-                sending: progress(shared, partner, hints),
+                sending: progress(shared, name, partner, hints),
                 receiving: reports.filter(|(_, age_ms)| *age_ms < shared.region_timeout_ms()).collect(),
                 states_sent: partner.map_or(0, |partner| partner.calls.states_sent),
                 state_bytes_sent: partner.map_or(0, |partner| partner.calls.state_bytes_sent),
                 hashes_sent: partner.map_or(0, |partner| partner.calls.hashes_sent),
+                clock_ms: now.0,
             })
         };
         shared.regions().into_iter().flat_map(|regions| &regions.others).filter_map(one).collect()
@@ -241,7 +242,12 @@ fn is_joining(shared: &Shared, name: &str) -> bool {
     is_live && shared.regions().is_some_and(|regions| regions.is_linking(name))
 }
 
-fn progress(shared: &Shared, partner: Option<&Partner>, hints: &Hints) -> Progress {
+fn progress(shared: &Shared, name: &str, partner: Option<&Partner>, hints: &Hints) -> Progress {
+    // A region that is accepted here may link first. It must not take the lack of a backlog for an empty one.
+    let unlinked = || {
+        let is_accepted = shared.regions().and_then(|regions| regions.others.get(name)?.identity).is_some();
+        Progress { is_linking: is_accepted, is_filling: is_accepted, ..Progress::default() }
+    };
     let members = shared.layout.iter().flat_map(|layout| &layout.members);
     Progress {
         node: members
@@ -251,7 +257,7 @@ fn progress(shared: &Shared, partner: Option<&Partner>, hints: &Hints) -> Progre
             .unwrap_or_default(),
         members: members.count() as u32,
         hints: hints.iter().map(|(_, count, _)| count).sum(),
-        ..partner.map(|partner| partner.progress(shared)).unwrap_or_default()
+        ..partner.map_or_else(unlinked, |partner| partner.progress(shared))
     }
 }
 

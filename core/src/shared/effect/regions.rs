@@ -51,6 +51,8 @@ pub struct RegionStatus {
     pub states_sent: u64,
     pub state_bytes_sent: u64,
     pub hashes_sent: u64,
+    /// The clock by which all ages here are measured.
+    pub clock_ms: u64,
 }
 
 /// Asks to be answered when other regions have a write.

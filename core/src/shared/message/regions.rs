@@ -127,7 +127,7 @@ pub struct Progress {
     pub oldest_ms: u64,
     /// The hints that it holds. Their writes are not pending yet.
     pub hints: u64,
-    /// Whether it exchanges some buckets with that region, and has declared another that is not linked yet.
+    /// Whether it has accepted that region, and has declared a bucket with it that is not linked yet.
     pub is_linking: bool,
 }
 

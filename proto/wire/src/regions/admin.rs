@@ -68,5 +68,6 @@ pub(crate) fn status(status: RegionStatus) -> v1::RegionStatus {
         states_sent: status.states_sent,
         state_bytes_sent: status.state_bytes_sent,
         hashes_sent: status.hashes_sent,
+        clock_ms: status.clock_ms,
     }
 }

@@ -77,6 +77,7 @@ fn ordered(plan: &Plan) -> Option<&EditLayoutRequest> {
 /// The plan of a pass at this second, which looks at the drains first.
 fn pass(world: &mut World, drains: &Drains, second: i64) -> Plan {
     let at = Timestamp::from_second(second).unwrap();
+    views(world).for_each(|view| view.clock_ms = second.unsigned_abs() * 1_000);
     world.observed.give_ups = drains.look(&world.cluster, &world.observed, at, at);
     world.plan()
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use driftkv_client::Error;
-use driftkv_harness::command::{SOON, manifest, signal};
+use driftkv_harness::command::{SOON, free_base_port, manifest, signal};
 use rustix::process::Signal;
 
 use super::{address, at, cluster, cluster_id, cut, get, linked, put, restart_with, say, wait_for_region, wait_until};
@@ -83,6 +83,24 @@ fn a_bucket_that_is_shared_at_the_last_moment_arrives_before_its_region_is_given
     say(&eu, &format!("region add us {} -b late", address(&us))).ended(0);
     say(&eu, &remove).ended(0).shows(&["both backlogs had drained"]);
     assert_eq!(say(&eu, "get -b late ada").ended(0).text(), "tea");
+}
+
+#[test]
+fn a_region_that_has_not_linked_its_first_bucket_yet_has_not_drained() {
+    let (old, new) = (cluster(1, ""), cluster(1, ""));
+    put(&old, "ada", "tea", None);
+    say(&old, &format!("region add new {} --as old -b carts", address(&new))).ended(0);
+    say(&new, &format!("region add old 127.0.0.1:{} --as new -b carts", free_base_port())).ended(0);
+    wait_for_region(&old, "a cluster id", |new| new["clusterId"].is_string());
+    // Under a hold, it links nothing.
+    say(&old, "backup hold").ended(0);
+    say(&new, &format!("region add old {}", address(&old))).ended(0);
+    wait_until(&new, "filling");
+    let remove = format!("region remove old --cluster-id {}", cluster_id(&old));
+    say(&new, &format!("{remove} --timeout 4s")).ended(4).reports(&["Nothing was changed"]);
+    say(&old, "backup release").ended(0);
+    say(&new, &remove).ended(0).shows(&["both backlogs had drained"]);
+    assert_eq!(get(&new, "ada").as_deref(), Some("tea"));
 }
 
 #[test]
