@@ -166,17 +166,23 @@ fn a_watch_outlasts_a_short_cut_but_never_guesses_that_nothing_has_changed() {
     assert!(net.watched.remove(&3).unwrap().is_err(), "after a long cut, the client must try another node");
 }
 
+/// Cuts off all owners, and expects that a watch fails rather than answer from fallbacks.
+fn assert_fails_without_owners(net: &mut Net, since: &Bytes) {
+    let (owners, others) = net.owners();
+    owners.iter().for_each(|owner| net.cut(*owner));
+    net.watch(others[0], 1, since, 3_000);
+    net.pass(8_000);
+    let outcome = net.watched.remove(&1).unwrap();
+    assert!(matches!(outcome, Err(Failure::QuorumNotReached { needed: 2, primaries: 0, .. })), "{outcome:?}");
+}
+
 #[test]
 fn a_key_does_not_look_deleted_because_only_fallbacks_answer() {
     let mut net = five();
     let (owners, others) = net.owners();
     net.replace(owners[0], "kept", None);
     let since = net.bookmark(others[0]);
-    owners.iter().for_each(|owner| net.cut(*owner));
-    net.watch(others[0], 1, &since, 3_000);
-    net.pass(8_000);
-    let outcome = net.watched.remove(&1).unwrap();
-    assert!(matches!(outcome, Err(Failure::QuorumNotReached { needed: 2, primaries: 0, .. })), "{outcome:?}");
+    assert_fails_without_owners(&mut net, &since);
     net.watch(others[0], 2, &since, 60_000);
     net.replace(others[1], "on this side", None);
     net.pass(6_000);
@@ -190,11 +196,7 @@ fn fallbacks_do_not_make_a_bookmark_forget_a_delete() {
     net.replace(owners[0], "old", None);
     net.put(owners[0], 100, Put { intent: Intent::OverwriteAll, value: None, ..put_of("", 100) });
     let since = net.bookmark(others[0]);
-    owners.iter().for_each(|owner| net.cut(*owner));
-    net.watch(others[0], 1, &since, 3_000);
-    net.pass(8_000);
-    let outcome = net.watched.remove(&1).unwrap();
-    assert!(matches!(outcome, Err(Failure::QuorumNotReached { .. })), "{outcome:?}");
+    assert_fails_without_owners(&mut net, &since);
 }
 
 #[test]
@@ -207,11 +209,7 @@ fn a_key_with_more_writers_than_a_bookmark_holds_does_not_look_deleted() {
     net.put(owners[0], 1, Put { context, ..put_of("kept", 1) });
     let since = net.bookmark(others[0]);
     assert!(net.replies[&1].is_ok() && since.len() < 100, "{since:?}");
-    owners.iter().for_each(|owner| net.cut(*owner));
-    net.watch(others[0], 1, &since, 3_000);
-    net.pass(8_000);
-    let outcome = net.watched.remove(&1).unwrap();
-    assert!(matches!(outcome, Err(Failure::QuorumNotReached { .. })), "{outcome:?}");
+    assert_fails_without_owners(&mut net, &since);
 }
 
 #[test]
