@@ -10,7 +10,8 @@ mod single;
 
 use std::ffi::OsString;
 use std::fs;
-use std::net::TcpListener;
+use std::io;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use driftkv_client::Connector;
 use driftkv_operator::manifest::Manifest;
 use driftkv_operator::spec::KVClusterSpec;
 use driftkv_proto::v1::{Member, Mode};
+use tokio::net::TcpSocket;
 
 use super::{data_dir, manifest_file};
 use crate::cluster_file::{ADMIN, ClusterFile, NodeEntry, node_data};
@@ -30,7 +32,7 @@ use crate::lock;
 use crate::style::{self, Paint, count, shell};
 use arguments::arguments;
 
-const HOST: &str = "127.0.0.1";
+const HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
 /// The distance between the first ports of two nodes. It leaves room for more ports than a node
 /// has.
 const PORTS_STRIDE: u32 = 10;
@@ -223,7 +225,7 @@ impl Plan {
         for node in &self.nodes {
             let redis = node.redis_port.map(|port| (port, "Redis API"));
             for (port, what) in node.ports.into_iter().zip(PORT_USES).chain(redis) {
-                if let Err(error) = TcpListener::bind((HOST, port)) {
+                if let Err(error) = probe(port) {
                     taken.push(format!("port {port} ({what} of {}): {error}", node.name));
                 }
             }
@@ -326,6 +328,15 @@ impl Plan {
         let data = if is_default { String::new() } else { format!(" --data {}", typed(&self.data)) };
         format!("driftkv {words}{data}")
     }
+}
+
+/// Fails if somebody listens on `port`. The socket itself does not listen, because a node that another thread is just
+/// starting holds a copy of it until its `exec`. That copy must not keep anybody from the port.
+fn probe(port: u16) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((HOST, port).into())?;
+    Ok(socket)
 }
 
 /// The lines that invite a person to try `commands`. They first put this program on the PATH, if that has none.

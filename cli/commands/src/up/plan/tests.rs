@@ -86,6 +86,15 @@ fn ports_beyond_the_last_one_are_refused() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_copy_of_a_probe_in_a_starting_child_keeps_nobody_from_the_port() {
+    let copy = super::probe(0).unwrap();
+    let port = copy.local_addr().unwrap().port();
+    super::probe(port).unwrap();
+    TcpListener::bind(("127.0.0.1", port)).unwrap();
+}
+
+#[test]
 fn a_port_in_use_is_named_with_its_node_and_purpose() {
     // Other processes may hold ports too. What matters is that our port is among those named.
     let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
