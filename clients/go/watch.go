@@ -219,6 +219,10 @@ func (w *watcher) isFinal(failure *Error, began time.Time) bool {
 	if time.Since(began) >= w.timeout {
 		w.refusedSince = time.Time{}
 	}
+	if w.hasState && failure.transport == codes.Unimplemented {
+		// Envoy answers so while it has no route, and the nodes behind it have shown that they can watch.
+		return false
+	}
 	if failure.Code == ErrUnauthenticated || failure.transport == codes.Unimplemented {
 		// Nodes learn of a new token one by one, and are upgraded one by one.
 		if w.refusedSince.IsZero() {

@@ -160,7 +160,6 @@ func TestWhatEndsAWatchWithAnError(t *testing.T) {
 	}{
 		"no first state":  {silent, "", "", ErrNoAnswer},
 		"old nodes":       {always(errUnknownCall), "", "upgrade of the nodes to 0.4.0", ErrNoAnswer},
-		"a downgrade":     {firstThen(always(errUnknownCall)), "first", "upgrade of the nodes to 0.4.0", ErrNoAnswer},
 		"a revoked token": {firstThen(always(refusal(ErrUnauthenticated))), "first", "", ErrUnauthenticated},
 		"a revoked right": {firstThen(always(refusal(ErrPermissionDenied))), "first", "", ErrPermissionDenied},
 	} {
@@ -172,6 +171,20 @@ func TestWhatEndsAWatchWithAnError(t *testing.T) {
 			equal(t, err.Error()+" has the advice", strings.Contains(err.Error(), c.text), true)
 		})
 	}
+}
+
+func TestAWatchThatHasHadAStateOutlastsAProxyWithoutARoute(t *testing.T) {
+	t.Parallel()
+	routedAt := sync.OnceValue(func() time.Time { return time.Now().Add(2 * brief) })
+	node := serve(t, firstThen(func(context.Context, proto.Message) any {
+		if time.Now().Before(routedAt()) {
+			return errUnknownCall
+		}
+		return changed("last")
+	}))
+	values, err := shown(connect(t, node.address, WithTimeout(brief)).Watch(t.Context(), "k"))
+	must(t, err)
+	equal(t, "values", values, "first last")
 }
 
 func TestAWatchLeavesAConnectionThatDoesNotOpen(t *testing.T) {

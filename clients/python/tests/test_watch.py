@@ -55,16 +55,18 @@ def test_after_the_first_state_a_watch_outlasts_any_outage_at_any_node() -> None
     assert {call.address for call in script.calls[1:4]} == {"a:1", "b:1", "c:1"}
 
 
-def test_a_proxy_that_has_no_route_for_a_while_is_not_taken_for_old_nodes() -> None:
-    details = "Received http2 header with status: 404"
+@pytest.mark.parametrize("details", ["Received http2 header with status: 404", ""])
+def test_a_proxy_that_has_no_route_for_a_while_is_not_taken_for_old_nodes(details: str) -> None:
     no_route = from_status("a:1", StatusCode.UNIMPLEMENTED, details, ())
     script = Script(shows(b"a"), *[no_route] * 100, shows(b"b"))
     assert states(script, 2) == [b"a", b"b"]
-    assert no_route.maybe_applied
+    assert no_route.maybe_applied == bool(details)
 
 
-@pytest.mark.parametrize(("refusal", "words"), [(OLD, r"upgrade .* 0\.4\.0"), (STRANGER, "who")])
-@pytest.mark.parametrize("has_begun", [False, True])
+@pytest.mark.parametrize(
+    ("refusal", "words", "has_begun"),
+    [(OLD, r"upgrade .* 0\.4\.0", False), (STRANGER, "who", False), (STRANGER, "who", True)],
+)
 def test_a_refusal_ends_a_watch_only_after_a_timeout(
     refusal: Failure, words: str, has_begun: bool
 ) -> None:
@@ -74,13 +76,18 @@ def test_a_refusal_ends_a_watch_only_after_a_timeout(
     assert (5 if has_begun else 4.4) <= script.now < 5.6
 
 
+def test_a_revoked_token_is_named_after_a_proxy_has_had_no_route() -> None:
+    with pytest.raises(driftkv.Unauthenticated):
+        states(Script(shows(b"a"), OLD, STRANGER), 2)
+
+
 def test_refusals_with_a_long_wait_between_them_have_not_lasted() -> None:
     script = Script(shows(b"a"), STRANGER, silence("b:1"), STRANGER, shows(b"b"))
     assert states(script, 2) == [b"a", b"b"]
 
 
 def test_refusals_between_other_answers_have_not_lasted() -> None:
-    script = Script(shows(b"a"), *[OLD, OLD, BUSY] * 50, shows(b"b"))
+    script = Script(shows(b"a"), *[STRANGER, STRANGER, BUSY] * 50, shows(b"b"))
     assert states(script, 2) == [b"a", b"b"]
 
 

@@ -1,7 +1,8 @@
 """Repeats `Kv.Watch` with the last bookmark, at any node.
 
 The first state must come within the timeout. After it, whatever a get would retry is retried for
-ever. Tokens and releases change one node at a time, so such refusals must last to end a watch.
+ever, and so is an unknown call, which Envoy answers while it has no route. Tokens and releases
+change one node at a time, so such refusals must last to end a watch.
 
 Invariant: the bookmark advances only together with a state that is returned. So steps that are
 interrupted lose no change.
@@ -94,6 +95,9 @@ class Watching(Generic[T]):
             if failure.kind is errors.Unauthenticated:
                 cluster.has_new_token(call.metadata)
             is_refusal, seconds = failure.kind in _REFUSALS, pause(failures)
+            if self._has_begun and failure.kind is errors.Unsupported:
+                yield Pause(seconds)
+                continue
             is_final = refused_for >= timeout if is_refusal else not failure.is_passing
             if is_final or cluster.clock() + seconds + ATTEMPT_LEAST >= deadline:
                 raise clearest.error(False)

@@ -152,6 +152,10 @@ impl Retries {
         if failure.waited.is_some_and(|waited| waited >= self.timeout) {
             self.refused_since = None;
         }
+        // Envoy answers so while it has no route, and the nodes behind it have shown that they can watch.
+        if self.persistence == Persistence::Forever && failure.error.grpc == Code::Unimplemented {
+            return false;
+        }
         // Nodes and clients learn of a new token at different times, and an upgrade reaches one node after another.
         if matches!(failure.error.grpc, Code::Unauthenticated | Code::Unimplemented) {
             let since = *self.refused_since.get_or_insert(now);
@@ -219,6 +223,11 @@ mod tests {
         assert_eq!(end(Persistence::Forever, passing), None);
         let old = [(0, too_old()), (1, too_old()), (5, down())];
         assert_eq!(end(Persistence::Start, old), Some((5, Code::Unimplemented)));
+    }
+
+    #[test]
+    fn a_watcher_that_has_had_a_reply_outlasts_a_proxy_without_a_route() {
+        assert_eq!(end(Persistence::Forever, (0..1_000).map(|second| (second, too_old()))), None);
     }
 
     #[test]
