@@ -38,6 +38,8 @@ pub fn open_files_max() -> u64 {
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
+    /// The folder that `path` must lead to. While it is open, no other one gets its inode.
+    pinned: Option<File>,
     is_writable: bool,
     open: Mutex<BTreeMap<FileId, Arc<File>>>,
     open_max: usize,
@@ -52,6 +54,7 @@ impl Folder {
     pub fn new(path: &Path) -> Folder {
         Folder {
             path: path.to_owned(),
+            pinned: None,
             is_writable: true,
             open: Mutex::default(),
             open_max: open_files_max() as usize,
@@ -66,8 +69,30 @@ impl Folder {
         Folder { is_writable: false, ..Folder::new(path) }
     }
 
-    fn place(&self, file: FileId) -> PathBuf {
-        self.path.join(name(file))
+    /// Refuses from now on any other folder that takes the path. A log would otherwise go on in a copy of itself, and
+    /// have some of its files in each.
+    ///
+    /// Errors: the folder cannot be opened.
+    pub fn pinned(self) -> io::Result<Folder> {
+        Ok(Folder { pinned: Some(File::open(&self.path)?), ..self })
+    }
+
+    /// The path of the folder, unless it leads to another one.
+    fn folder(&self) -> io::Result<&Path> {
+        if let Some(pinned) = &self.pinned
+            && let Ok(found) = fs::metadata(&self.path)
+        {
+            let own = pinned.metadata()?;
+            // A snapshot of btrfs has the same inode on another device.
+            if (found.dev(), found.ino()) != (own.dev(), own.ino()) {
+                return Err(io::Error::other("its path leads to another folder now; was it moved or unmounted?"));
+            }
+        }
+        Ok(&self.path)
+    }
+
+    fn place(&self, file: FileId) -> io::Result<PathBuf> {
+        Ok(self.folder()?.join(name(file)))
     }
 
     fn open(&self) -> MutexGuard<'_, BTreeMap<FileId, Arc<File>>> {
@@ -81,7 +106,7 @@ impl Folder {
         if let Some(file) = open.get(&id) {
             return Ok(Arc::clone(file));
         }
-        let file = Arc::new(File::options().read(true).write(self.is_writable).open(self.place(id))?);
+        let file = Arc::new(File::options().read(true).write(self.is_writable).open(self.place(id)?)?);
         system::prepare(&file);
         if is_written && open.len() >= self.open_max {
             open.pop_last();
@@ -98,7 +123,7 @@ impl Folder {
 
     /// What the name of the file leads to.
     fn named(&self, id: FileId) -> io::Result<Option<Metadata>> {
-        match fs::metadata(self.place(id)) {
+        match fs::metadata(self.place(id)?) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             outcome => outcome.map(Some),
         }
@@ -151,7 +176,7 @@ impl Disk for Folder {
             return Err(ErrorKind::ReadOnlyFilesystem.into());
         }
         self.prepared.call_once(|| system::overwrite_in_place(&self.path));
-        let create = || File::options().write(true).create(true).truncate(false).mode(MODE).open(self.place(id));
+        let create = || File::options().write(true).create(true).truncate(false).mode(MODE).open(self.place(id)?);
         let file = self.kept(id).map_or_else(|| create().map(Arc::new), Ok)?;
         let length = file.metadata()?.len();
         loop {
@@ -208,11 +233,11 @@ impl Disk for Folder {
     }
 
     fn sync_names(&self) -> io::Result<()> {
-        File::open(&self.path)?.sync_all()
+        File::open(self.folder()?)?.sync_all()
     }
 
     fn remove(&self, file: FileId) -> io::Result<()> {
-        let outcome = fs::remove_file(self.place(file));
+        let outcome = fs::remove_file(self.place(file)?);
         // Closing frees the space, which takes too long to do it under the lock.
         let kept = self.open().remove(&file);
         drop(kept);
@@ -248,7 +273,7 @@ impl Disk for Folder {
     }
 
     fn path(&self, file: FileId) -> String {
-        self.place(file).display().to_string()
+        self.path.join(name(file)).display().to_string()
     }
 }
 

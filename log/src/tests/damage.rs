@@ -324,6 +324,24 @@ fn a_segment_is_not_missing_because_its_folder_has_moved() {
 }
 
 #[test]
+fn a_copy_that_takes_the_path_of_the_folder_is_neither_read_nor_changed() {
+    let directory = tempfile::tempdir().unwrap();
+    let [here, there] = ["here", "there"].map(|name| directory.path().join(name));
+    std::fs::create_dir(&here).unwrap();
+    let disk: &dyn Disk = &crate::Folder::new(&here).pinned().unwrap();
+    disk.allocate(1, 8_192).unwrap();
+    std::fs::rename(&here, &there).unwrap();
+    std::fs::create_dir(&here).unwrap();
+    std::fs::write(disk.path(1), "of the copy").unwrap();
+    assert!(disk.read_around_damage(1, 0, 4_096).is_err() && disk.is_named(1).is_err());
+    assert!(disk.write(1, 0, b"new").is_err() && disk.allocate(1, 8_192).is_err() && disk.remove(1).is_err());
+    assert_eq!(std::fs::read_to_string(disk.path(1)).unwrap(), "of the copy");
+    std::fs::remove_dir_all(&here).unwrap();
+    std::fs::rename(&there, &here).unwrap();
+    disk.write(1, 0, b"new").unwrap();
+}
+
+#[test]
 fn a_bad_sector_is_not_read_again_for_each_of_its_records() {
     let (disk, log, mut writer, map) = with_small_records();
     let sealed = disk.state().files.range(SUMMARIES..).next().unwrap().0 - SUMMARIES;

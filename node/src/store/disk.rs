@@ -191,6 +191,7 @@ pub fn open(dir: &DataDir, limits: Limits, progress: &Progress) -> Result<(DiskS
         return Err(gone(data).into());
     }
     dir.shut_out_earlier_releases().and_then(|()| files::make(&path)).map_err(&unseen)?;
+    let folder = folder.pinned().map_err(&unseen)?;
     let read = |done, total| progress.set(Phase::Reading, done, total);
     let options = Options { checks_all: limits.checks_all, refuses_damage: limits.refuses_damage, ..options(data) };
     let (log, writer) = driftkv_log::open(Arc::new(folder), options, &read).map_err(|e| unopened(data, e))?;
