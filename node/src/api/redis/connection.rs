@@ -5,7 +5,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use driftkv_core::redis::Frame;
@@ -32,6 +32,9 @@ const OVERRUN: &str = "this pipeline is beyond the limit of driftkv; the rest of
 /// How long a stop waits for the `EXEC` of an open transaction. Some clients would send the rest of it on a new
 /// connection, where it runs without its beginning.
 const TRANSACTION_GRACE: Duration = Duration::from_secs(3);
+/// For how long the requests of one read may run before a stop leaves the rest of them out. Otherwise the stop would
+/// cut the connection with replies unsent, and some clients repeat those commands.
+const PIPELINE_GRACE: Duration = Duration::from_secs(2);
 /// How long a closed connection is still read. With unread bytes it would be reset, and could lose its last replies.
 const LINGER: Duration = Duration::from_millis(300);
 
@@ -60,10 +63,10 @@ pub(super) async fn serve(api: Arc<RedisApi>, stream: Connection, stop: watch::R
 }
 
 impl Served {
-    async fn run(&mut self, mut stop: watch::Receiver<bool>) -> io::Result<()> {
+    async fn run(&mut self, stop: watch::Receiver<bool>) -> io::Result<()> {
         let (mut parser, mut unread, mut held) = (Parser::default(), None, 0);
-        let mut stop_for_grace = stop.clone();
-        let mut stopped = std::pin::pin!(is_set(&mut stop));
+        let (mut stop_at_once, mut stop_for_grace) = (stop.clone(), stop.clone());
+        let mut stopped = std::pin::pin!(is_set(&mut stop_at_once));
         let mut overdue = std::pin::pin!(async {
             is_set(&mut stop_for_grace).await;
             tokio::time::sleep(TRANSACTION_GRACE).await;
@@ -80,7 +83,7 @@ impl Served {
                 () = &mut overdue, if is_in_transaction => return Ok(()),
                 count = self.reader.read_buf(&mut self.input) => count?,
             };
-            if received == 0 || !self.answer_all(&mut parser).await? {
+            if received == 0 || !self.answer_all(&mut parser, &stop).await? {
                 return Ok(());
             }
             self.backlog.clear();
@@ -92,9 +95,11 @@ impl Served {
         }
     }
 
-    /// Answers all whole requests, and returns whether the connection stays.
-    async fn answer_all(&mut self, parser: &mut Parser) -> io::Result<bool> {
+    /// Answers all whole requests unless a stop comes between, and returns whether the connection stays.
+    async fn answer_all(&mut self, parser: &mut Parser, stop: &watch::Receiver<bool>) -> io::Result<bool> {
+        let began = Instant::now();
         let why = loop {
+            let was_in_transaction = self.session.is_in_transaction();
             match parser.next(&mut self.input, self.session.limits()) {
                 _ if self.is_overrun => break OVERRUN.to_owned(),
                 Ok(Some(words)) if is_from_browser(&words) => return Err(io::ErrorKind::InvalidData.into()),
@@ -115,7 +120,11 @@ impl Served {
                 }
                 Err(error) => break error.to_string(),
             }
-            if self.session.has_quit {
+            // A busy client has already sent the beginning of its next transaction, which must not be answered.
+            let is_stopped = *stop.borrow()
+                && !self.session.is_in_transaction()
+                && (was_in_transaction || began.elapsed() > PIPELINE_GRACE);
+            if self.session.has_quit || is_stopped {
                 return self.flush().await.map(|()| false);
             }
         };

@@ -1,10 +1,11 @@
 //! What a node that stops does with its connections.
 
-use driftkv_harness::cluster::{SOON, Shape};
+use driftkv_harness::cluster::{SOON, Shape, eventually};
 use driftkv_harness::command::signal;
 use rustix::process::Signal;
 
-use super::{connect, expect, start};
+use super::{ask, connect, expect, start};
+use crate::faults::inject;
 
 #[tokio::test]
 async fn a_stop_lets_open_transactions_end_and_does_not_wait_for_an_abandoned_one() {
@@ -20,7 +21,7 @@ async fn a_stop_lets_open_transactions_end_and_does_not_wait_for_an_abandoned_on
 
     signal(cluster.nodes[0].pid(), Signal::TERM);
     assert!(idle.receive().await.is_err());
-    queueing.send(b"INCR q\r\nEXEC\r\n").await.unwrap();
+    queueing.send(b"INCR q\r\nEXEC\r\nMULTI\r\nINCR q\r\n").await.unwrap();
     watching.send(b"MULTI\r\nINCR w\r\nEXEC\r\n").await.unwrap();
     expect(&mut refused, &[("MULTI", "OK"), ("INCR a", "QUEUED"), ("EXEC", "EXECABORT*")]).await;
     for (connection, replies) in [(&mut queueing, &["QUEUED", "[1, 2]"][..]), (&mut watching, &["OK", "QUEUED", "[1]"])]
@@ -33,4 +34,24 @@ async fn a_stop_lets_open_transactions_end_and_does_not_wait_for_an_abandoned_on
     assert!(abandoned.receive().await.is_err());
     assert!(cluster.nodes[0].ended(SOON).success());
     expect(&mut connect(&cluster, 1).await, &[("MGET a q w", "[nil, 2, 1]")]).await;
+}
+
+#[tokio::test]
+async fn a_stop_answers_all_that_it_has_run_of_a_long_pipeline() {
+    let mut cluster = start(Shape::of(3).with("--replica-timeout", "4s")).await;
+    inject(&cluster, "slow", "10m", "{kind: slow-disk, node: '*', mean: 20ms}").await;
+    let (mut busy, mut other) = (connect(&cluster, 0).await, connect(&cluster, 1).await);
+    expect(&mut busy, &[("SELECT 1", "OK")]).await;
+    expect(&mut other, &[("SELECT 1", "OK")]).await;
+    let pipeline = Vec::from_iter((0..1_000).map(|number| format!("SET k{number} v\r\n")));
+    busy.send(pipeline.concat().as_bytes()).await.unwrap();
+    eventually("the pipeline runs", async || (ask(&mut other, "EXISTS k0").await == "1").then_some(())).await;
+
+    signal(cluster.nodes[0].pid(), Signal::TERM);
+    let mut answered = 0;
+    while busy.receive().await.is_ok() {
+        answered += 1;
+    }
+    assert!(cluster.nodes[0].ended(SOON).success());
+    assert_eq!(ask(&mut other, &format!("EXISTS k{answered}")).await, "0");
 }
