@@ -200,6 +200,19 @@ fn fallbacks_do_not_make_a_bookmark_forget_a_delete() {
 }
 
 #[test]
+fn fallbacks_do_not_make_a_bookmark_forget_a_value_that_has_expired() {
+    let mut net = five();
+    let (owners, others) = net.owners();
+    net.replace(owners[0], "brief", Some(1_000));
+    let since = net.bookmark(others[0]);
+    // This watch keeps the group, which knows of the expiry.
+    net.watch(others[0], 2, &since, 60_000);
+    net.pass(100);
+    assert_fails_without_owners(&mut net, &since);
+    assert!(!net.watched.get(&2).is_some_and(Result::is_ok));
+}
+
+#[test]
 fn a_key_with_more_writers_than_a_bookmark_holds_does_not_look_deleted() {
     let mut net = five();
     let (owners, others) = net.owners();

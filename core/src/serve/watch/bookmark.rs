@@ -113,7 +113,9 @@ impl Since {
             Since::Nothing => (true, false),
             Since::Bookmark { hash, context } => {
                 let differs = if planted(Bug::NoDigest) { *context != seen.context } else { *hash != seen.hash };
-                (differs, seen.is_behind(context) && seen.expired_from != Some(*hash))
+                // Fallbacks that hold nothing look like an expiry too, but their bookmark would forget the write.
+                let is_due = seen.expired_from == Some(*hash) && seen.shortfall.is_none();
+                (differs, seen.is_behind(context) && !is_due)
             }
             Since::Context(context) => (*context != seen.context || seen.has_expired, seen.is_behind(context)),
             Since::Version(token) => (!matches!(&*seen.reply, Reply::Get { context, .. } if context == token), false),

@@ -51,7 +51,7 @@ pub fn check(key: &Key, last: Option<&Reply>, watched: &Watched, is_time_up: boo
         _ if !is_time_up && is_behind(key, last, now) && !may_have_expired(&before, &after) => {
             Some((Invariant::WatchesReportChanges, format!("the older {after:?} ends the wait after {before:?}")))
         }
-        (true, _) if !now.achieved().is_strict && is_behind(key, last, now) && !may_have_expired(&before, &after) => {
+        (true, _) if !now.achieved().is_strict && is_behind(key, last, now) => {
             Some((Invariant::WatchesReportChanges, format!("fallbacks show the older {after:?} after {before:?}")))
         }
         _ => None,
