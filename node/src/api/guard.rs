@@ -79,7 +79,7 @@ where
         if self.port == PortKind::Peer || !is_health(path) {
             match self.admit(security, &request) {
                 Ok(pass) => drop(request.extensions_mut().insert(pass)),
-                Err(refusal) => return refuse(refusal),
+                Err(refusal) => return refuse(status::of_unread(refusal, &request)),
             }
         } else if !path.ends_with("/Check") {
             let Ok(place) = Arc::clone(&self.watches).try_acquire_owned() else {

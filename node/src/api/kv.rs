@@ -102,10 +102,8 @@ impl Kv for Unary {
     }
 }
 
-/// Whether a proxy says that it has sent this write before. Istio repeats calls by default, and the client never knows.
 fn is_repeated<T>(request: &Request<T>, request_id: &[u8]) -> bool {
-    let count = request.metadata().get("x-envoy-attempt-count").and_then(|count| count.to_str().ok());
-    !request_id.is_empty() && count.and_then(|count| count.parse::<u32>().ok()).is_some_and(|count| count > 1)
+    !request_id.is_empty() && super::metadata::is_repeated(request.metadata().as_ref())
 }
 
 fn split<T>(request: Request<T>) -> (CallInfo, T) {

@@ -30,6 +30,12 @@ pub fn take_pass(extensions: &mut Extensions) -> AuthContext {
     extensions.remove().unwrap_or_default()
 }
 
+/// Whether a proxy says that it has sent this call before. Istio repeats calls by default, and the client never knows.
+pub fn is_repeated(headers: &HeaderMap) -> bool {
+    let count = headers.get("x-envoy-attempt-count").and_then(|count| count.to_str().ok());
+    count.and_then(|count| count.parse::<u32>().ok()).is_some_and(|count| count > 1)
+}
+
 fn without_grace(header_ms: u64) -> u32 {
     let left_ms = header_ms.saturating_sub((header_ms / 10).min(GRACE_MS_MAX)).max(1);
     u32::try_from(left_ms).unwrap_or(u32::MAX)

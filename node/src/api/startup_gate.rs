@@ -17,6 +17,7 @@ use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::NamedService;
 
 use super::refusal::Refusal;
+use super::status::of_unread;
 
 /// For how long after the start calls wait for the service.
 const WAIT_MAX: Duration = Duration::from_secs(2);
@@ -78,7 +79,7 @@ where
         Box::pin(async move {
             match gate.service().await {
                 Ok(mut service) => service.call(request).await,
-                Err(refusal) => Ok(Status::from(refusal).into_http()),
+                Err(refusal) => Ok(of_unread(Status::from(refusal), &request).into_http()),
             }
         })
     }
@@ -91,7 +92,7 @@ mod tests {
     use driftkv_proto::Opening;
     use driftkv_proto::error::from_status;
     use driftkv_proto::v1::kv_client::KvClient;
-    use driftkv_proto::v1::{ErrorCode, GetRequest};
+    use driftkv_proto::v1::{ErrorCode, GetRequest, UpdateRequest};
     use tokio::sync::watch;
 
     use super::StartupGate;
@@ -109,6 +110,12 @@ mod tests {
         let early = from_status(&soon(client.get(wrong.clone())).await.unwrap_err(), true);
         assert_eq!((early.code, early.maybe_applied), (ErrorCode::NotReady, false));
         assert_eq!(Opening::in_error(&early.to_string()), Some(progress));
+        for (count, maybe_applied) in [("1", false), ("2", true)] {
+            let mut update = tonic::Request::new(UpdateRequest::default());
+            update.metadata_mut().insert("x-envoy-attempt-count", count.parse().unwrap());
+            let refused = from_status(&soon(client.update(update)).await.unwrap_err(), true);
+            assert_eq!((refused.code, refused.maybe_applied), (ErrorCode::NotReady, maybe_applied));
+        }
         service.send_replace(Some(KvApi::new(Handle::new().0, ClusterConfig::default()).into_service()));
         assert_eq!(from_status(&soon(client.get(wrong)).await.unwrap_err(), false).code, ErrorCode::InvalidArgument);
     }

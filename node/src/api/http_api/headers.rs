@@ -12,6 +12,7 @@ use ring::digest;
 use super::conditions::Tags;
 use super::target::Target;
 use super::{Call, Header, Operation, Problem};
+use crate::api::metadata::is_repeated;
 
 const ALL: [Header; 5] = [Header::Context, Header::IfMatch, Header::IfNoneMatch, Header::IdempotencyKey, Header::Retry];
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
@@ -100,6 +101,7 @@ impl Write {
             Some("true") => return Err(Header::Retry.wrong("a retry needs the Idempotency-Key of its first attempt")),
             Some(_) => return Err(Header::Retry.wrong("allowed is true or false")),
         };
+        let is_retry = is_retry || (key.is_some() && is_repeated(headers));
         let request_id = key.map(|key| request_id(call, target, key)).transpose()?.unwrap_or_default();
         Ok(Write { condition, request_id, is_retry })
     }
@@ -154,4 +156,24 @@ pub fn wants_json(headers: &HeaderMap) -> bool {
     let weight = |kind| [kind, "application/*", "*/*"].into_iter().find_map(named).unwrap_or(0.0);
     let (json, bytes) = (weight("application/json"), weight("application/octet-stream"));
     json > bytes || (json >= bytes && json > 0.0 && named("application/json").is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::{HeaderMap, HeaderValue};
+
+    use super::{Call, Target, Write};
+
+    #[test]
+    fn an_update_that_a_proxy_repeats_is_a_retry() {
+        for (count, has_key, is_retry) in [("1", true, false), ("2", true, true), ("2", false, false)] {
+            let mut headers = HeaderMap::new();
+            headers.insert("x-envoy-attempt-count", HeaderValue::from_static(count));
+            if has_key {
+                headers.insert("idempotency-key", HeaderValue::from_static("order-1"));
+            }
+            let write = Write::read(Call::Update, &Target::default(), &headers, false);
+            assert_eq!(write.ok().map(|write| write.is_retry), Some(is_retry), "{count} {has_key}");
+        }
+    }
 }
