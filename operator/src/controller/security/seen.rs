@@ -69,9 +69,12 @@ impl<'a> Seen<'a> {
     }
 }
 
-/// Release 0.3.0 is the only one that has a folder and no quotas. A silent pod is judged by one with the same image.
+/// Release 0.3.0 has a folder and no quotas. Older nodes, which say 0.1.0, may be on their way to it.
+///
+/// A silent pod is judged by one with the same image.
 fn knows_quotas(observed: &Observed) -> Option<bool> {
-    let all_know = observed.nodes.values().map(|node| !node.version.starts_with("0.3.")).min()?;
+    let is_old = |version: &str| ["0.1.", "0.3."].iter().any(|release| version.starts_with(release));
+    let all_know = observed.nodes.values().map(|node| !is_old(&node.version)).min()?;
     let answering = || observed.pods.values().filter(|pod| observed.nodes.contains_key(&pod.ordinal));
     let are_images_known = observed.pods.values().all(|pod| answering().any(|other| other.image == pod.image));
     (!all_know || are_images_known).then_some(all_know)

@@ -267,6 +267,8 @@ fn a_quota_waits_for_nodes_that_can_read_it_and_holds_up_no_revocation() {
     world.observed.nodes.get_mut(&1).unwrap().version = "0.3.0".to_owned();
     assert_eq!(users(&world, Some(&world.seen())), shop(None));
     assert!(world.verdict().contains("The quotas of users wait"));
+    world.observed.nodes.get_mut(&1).unwrap().version = "0.1.0".to_owned();
+    assert_eq!(users(&world, Some(&world.seen())), shop(None));
 }
 
 #[test]
