@@ -1726,6 +1726,7 @@ pub struct FencingToken {
 /// What one node has yet to send to the region that it calls.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionProgress {
+    /// empty: no report, because the last one has no answer yet
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
     /// of its cluster
@@ -3936,6 +3937,9 @@ pub struct RegionStatus {
     /// the clock of this process, by which all ages here are measured
     #[prost(uint64, tag = "15")]
     pub clock_ms: u64,
+    /// keys are on their way, or just were; on a slow link they hold up all answers
+    #[prost(bool, tag = "16")]
+    pub is_crossing: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionReport {

@@ -155,8 +155,9 @@ impl Arrival {
         self.note_signs_of_life(members, asked_at);
         let round_trip = Duration::from_millis(summary.round_trip_ms.unwrap_or(0));
         let theirs = self.look_at_theirs(members, asked_at.saturating_sub(round_trip), answered_at);
-        // Members that have just started have not had the time to reach it.
-        let is_silent = summary.state == State::Unreachable && summary.silent_ms >= FIRST_ANSWER_MS;
+        // Members that have just started have not had the time to reach it, and no answer comes behind a large state.
+        let is_crossing = members.iter().filter_map(|member| view_of(member, &self.region)).any(|it| it.is_crossing);
+        let is_silent = summary.state == State::Unreachable && summary.silent_ms >= FIRST_ANSWER_MS && !is_crossing;
         if !is_silent && summary.state != State::Refused {
             return ours.and(theirs).map_or_else(GiveUp::Wait, |()| GiveUp::Drained);
         }
@@ -181,7 +182,8 @@ impl Arrival {
     }
 
     /// All its nodes must report an empty backlog twice in a row, because one may hand a hint to another between
-    /// their reports. A report that has just arrived was made at `made_at` or later.
+    /// their reports. The second one is made after the first has arrived, however slow the link is. `made_at` allows
+    /// for the usual way of a report.
     fn look_at_theirs(&mut self, members: &[&StatusReply], made_at: Duration, now: Duration) -> Result<(), Obstacle> {
         let age = made_at.saturating_sub(self.emptied_at.unwrap_or_default());
         let outcome = theirs_empty(members, &self.region, age.min(self.since_emptied.read(members, &self.region)));

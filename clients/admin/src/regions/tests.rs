@@ -222,6 +222,13 @@ fn a_silent_or_refused_region_is_given_up_at_once_but_not_by_members_that_have_j
 }
 
 #[test]
+fn a_region_is_not_silent_while_a_large_state_crosses() {
+    let mut slow = apart(9_000);
+    slow[1].regions[0].is_crossing = true;
+    assert!(matches!(give_up(&slow, 9_000), GiveUp::Wait(Obstacle::Unreported { .. })));
+}
+
+#[test]
 fn a_region_that_cannot_be_called_but_still_calls_sends_its_backlog_first() {
     for is_refused in [false, true] {
         let calling = |keys| {

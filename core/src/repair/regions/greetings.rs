@@ -1,7 +1,8 @@
 //! Greets each declared region once an interval, and keeps what the answers say: who is there, whether it may be
 //! linked, and how far behind both sides are.
 //!
-//! Invariant: only answers change anything. A greeting that a stranger or a restored copy sends does not.
+//! Invariants: only answers change anything. A greeting that a stranger or a restored copy sends does not. A node makes
+//! a report only after its last one was answered or given up, so it is newer than the arrival of that one.
 //! Not here: the rules of joining (`layout/regions/joining`).
 
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ pub(super) struct Greetings {
 #[derive(Debug, Default)]
 struct Greeter {
     greet_at: Time,
-    /// The oldest greeting without an answer, and when it was sent.
+    /// The greeting with the last report, if it has no answer, and when it was sent.
     unanswered: Option<(u64, Time)>,
     /// What the nodes of that region have reported, by their names, and when.
     reports: BTreeMap<String, (Progress, Time)>,
@@ -85,8 +86,11 @@ impl Greetings {
             }
             let speed = if is_joining(shared, name) { JOINING_SPEED } else { 1 };
             greeter.greet_at = now.plus(shared.settings.region_interval_ms / speed);
-            greeter.reports.retain(|_, (_, at)| at.until(now) < timeout_ms);
-            let op = shared.call_region_by_name(Release::Now, name.clone(), RegionRequest::Greet(progress));
+            // A node whose report gets no answer makes the next one at its first greeting after the timeout.
+            greeter.reports.retain(|_, (_, at)| at.until(now) < timeout_ms + 2 * shared.settings.region_interval_ms);
+            // On a slow link, a row of old reports would look like new ones, and end a drain before its last writes.
+            let report = if greeter.unanswered.is_none() { progress } else { Progress::default() };
+            let op = shared.call_region_by_name(Release::Now, name.clone(), RegionRequest::Greet(report));
             greeter.unanswered.get_or_insert((op, now));
         }
     }
@@ -111,7 +115,9 @@ impl Greetings {
         note_answer(shared, name, op);
         let (now, objection) = (shared.now(), objection(shared, name, &greeting));
         let (Some(greeter), Some(link)) = (self.of.get_mut(name), shared.links.of.get_mut(name)) else { return false };
-        if let Some((_, sent_at)) = greeter.unanswered.take().filter(|(oldest, _)| *oldest == op) {
+        if let Some((_, sent_at)) =
+            greeter.unanswered.take_if(|(oldest, _)| *oldest <= op).filter(|(oldest, _)| *oldest == op)
+        {
             link.round_trip_ms = sent_at.until(now);
         }
         if link.greeting.is_none() {
@@ -137,7 +143,7 @@ impl Greetings {
         let (regions, settings) = (shared.regions().unwrap_or(&none), &shared.settings);
         if let Some(greeter) =
             self.of.get_mut(caller).filter(|_| regions.name_of(from).is_some_and(|name| name == caller))
-            && progress.node.len() <= MEMBER_TEXT_BYTES_MAX
+            && (1..=MEMBER_TEXT_BYTES_MAX).contains(&progress.node.len())
             && greeter.reports.len() < 2 * REPLICAS_MAX as usize
         {
             greeter.reports.insert(progress.node.clone(), (progress, shared.now()));
@@ -200,6 +206,7 @@ impl Greetings {
                 state_bytes_sent: partner.map_or(0, |partner| partner.calls.state_bytes_sent),
                 hashes_sent: partner.map_or(0, |partner| partner.calls.hashes_sent),
                 clock_ms: now.0,
+                is_crossing: partner.is_some_and(|partner| partner.calls.is_crossing(shared)),
             })
         };
         shared.regions().into_iter().flat_map(|regions| &regions.others).filter_map(one).collect()

@@ -41,6 +41,8 @@ pub(super) struct Calls {
     flow: Flow,
     pace: Pace,
     send_at: Time,
+    /// When one was last seen open.
+    open_at: Option<Time>,
     /// The keys whose states are being fetched from the disk.
     unread: Vec<RecordId>,
     /// Why the region last refused a state, and until when that stands without another refusal.
@@ -65,6 +67,11 @@ struct Call {
 impl Calls {
     pub(super) fn is_idle(&self) -> bool {
         self.open.is_empty()
+    }
+
+    /// Whether one is open, or was so lately that the next stream may not have had its first answer.
+    pub(super) fn is_crossing(&self, shared: &Shared) -> bool {
+        self.open_at.is_some_and(|at| at.until(shared.now()) < shared.region_timeout_ms())
     }
 
     /// Why the region refuses states, if it does.
@@ -100,6 +107,9 @@ impl Partner {
 
     pub(super) fn send(&mut self, store: &dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
         let now = shared.now();
+        if !self.calls.is_idle() {
+            self.calls.open_at = Some(now);
+        }
         if let Some(call) = self.calls.open.values().next()
             && let crossed_at = call.sent_at.plus(self.calls.pace.transit_ms(call.bytes))
             && self.calls.flow.is_late(crossed_at, now, shared.region_timeout_ms())

@@ -53,6 +53,8 @@ pub struct RegionStatus {
     pub hashes_sent: u64,
     /// The clock by which all ages here are measured.
     pub clock_ms: u64,
+    /// Whether keys are on their way, or just were. On a slow link they hold up all answers.
+    pub is_crossing: bool,
 }
 
 /// Asks to be answered when other regions have a write.

@@ -111,7 +111,7 @@ pub struct Fingerprint {
 /// What one node has yet to send to another region.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// The name of the node.
+    /// The name of the node; empty if a greeting has no report.
     pub node: String,
     /// How many members its cluster has.
     pub members: u32,

@@ -69,5 +69,6 @@ pub(crate) fn status(status: RegionStatus) -> v1::RegionStatus {
         state_bytes_sent: status.state_bytes_sent,
         hashes_sent: status.hashes_sent,
         clock_ms: status.clock_ms,
+        is_crossing: status.is_crossing,
     }
 }

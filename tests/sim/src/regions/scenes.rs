@@ -35,6 +35,7 @@ const SCENES: &[Scene] = scenes![
     a_key_changes_while_its_state_crosses: [ONE, ONE],
     a_large_state_needs_several_timeouts_for_a_slow_link: [THREE, ONE],
     many_keys_are_reaped_over_a_slow_link: [ONE, ONE],
+    a_report_is_held_up: [ONE, ONE],
     more_keys_change_than_the_backlog_holds: [ONE, ONE],
     the_only_reader_is_replaced_in_a_cut: [ONE, ONE],
     a_pending_key_is_damaged: [ONE, ONE],
@@ -130,6 +131,16 @@ fn many_keys_are_reaped_over_a_slow_link(stage: &mut Stage) {
     stage.expect(Invariant::RegionsConverge, left == 0 && sent < 6_000_000, || {
         format!("all keys are reaped cheaply, but {left} are left after {sent} bytes")
     });
+}
+
+/// A drain takes the second report that arrives for a new one, so that must not be on its way already.
+fn a_report_is_held_up(stage: &mut Stage) {
+    let is_report: fn(&RegionRequest) -> bool =
+        |request| matches!(request, RegionRequest::Greet(it) if !it.node.is_empty());
+    stage.world.wan.holds.push((1, |request| !is_no_greeting(request)));
+    stage.pass(500);
+    let reports = stage.held(1, is_report).len();
+    stage.expect(Invariant::RegionsConverge, reports == 1, || format!("one report is on its way, not {reports}"));
 }
 
 fn more_keys_change_than_the_backlog_holds(stage: &mut Stage) {
