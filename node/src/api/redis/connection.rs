@@ -97,9 +97,8 @@ impl Served {
 
     /// Answers all whole requests unless a stop comes between, and returns whether the connection stays.
     async fn answer_all(&mut self, parser: &mut Parser, stop: &watch::Receiver<bool>) -> io::Result<bool> {
-        let began = Instant::now();
+        let (began, was_in_transaction) = (Instant::now(), self.session.is_in_transaction());
         let why = loop {
-            let was_in_transaction = self.session.is_in_transaction();
             match parser.next(&mut self.input, self.session.limits()) {
                 _ if self.is_overrun => break OVERRUN.to_owned(),
                 Ok(Some(words)) if is_from_browser(&words) => return Err(io::ErrorKind::InvalidData.into()),
@@ -120,12 +119,17 @@ impl Served {
                 }
                 Err(error) => break error.to_string(),
             }
-            // A busy client has already sent the beginning of its next transaction, which must not be answered.
-            let is_stopped = *stop.borrow()
+            // Each read of a busy client may end inside a transaction, so a stop lets only one of them span two reads.
+            let is_stopping = *stop.borrow();
+            let is_stopped = is_stopping
                 && !self.session.is_in_transaction()
                 && (was_in_transaction || began.elapsed() > PIPELINE_GRACE);
             if self.session.has_quit || is_stopped {
                 return self.flush().await.map(|()| false);
+            }
+            // A pipeline under a `WATCH` goes on until the stop cuts it, and would lose the replies that wait here.
+            if is_stopping && !self.output.is_empty() {
+                self.flush().await?;
             }
         };
         self.run_batch().await?;

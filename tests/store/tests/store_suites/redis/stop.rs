@@ -55,3 +55,32 @@ async fn a_stop_answers_all_that_it_has_run_of_a_long_pipeline() {
     assert!(cluster.nodes[0].ended(SOON).success());
     assert_eq!(ask(&mut other, &format!("EXISTS k{answered}")).await, "0");
 }
+
+#[tokio::test]
+async fn a_stop_finishes_a_short_pipeline_of_transactions_and_answers_a_long_one_under_a_watch() {
+    let mut cluster = start(Shape::of(3).with("--replica-timeout", "4s")).await;
+    inject(&cluster, "slow", "10m", "{kind: slow-disk, node: '*', mean: 20ms}").await;
+    let (mut short, mut long) = (connect(&cluster, 0).await, connect(&cluster, 0).await);
+    let mut other = connect(&cluster, 1).await;
+    expect(&mut short, &[("PING", "PONG")]).await;
+    expect(&mut long, &[("SELECT 1", "OK"), ("WATCH w", "ERR*")]).await;
+    expect(&mut other, &[("SELECT 1", "OK")]).await;
+    let pipeline = Vec::from_iter((0..1_000).map(|number| format!("SET k{number} v\r\n")));
+    long.send(pipeline.concat().as_bytes()).await.unwrap();
+    eventually("the pipeline runs", async || (ask(&mut other, "EXISTS k0").await == "1").then_some(())).await;
+    short.send("MULTI\r\nINCR n\r\nEXEC\r\n".repeat(3).as_bytes()).await.unwrap();
+    // Unlike its replies, the first write of a pipeline shows at once.
+    expect(&mut other, &[("SELECT 0", "OK")]).await;
+    eventually("the transactions run", async || (ask(&mut other, "EXISTS n").await == "1").then_some(())).await;
+
+    signal(cluster.nodes[0].pid(), Signal::TERM);
+    let mut answered = [0; 2];
+    for (connection, count) in [&mut short, &mut long].into_iter().zip(&mut answered) {
+        while connection.receive().await.is_ok() {
+            *count += 1;
+        }
+    }
+    assert_eq!(answered[0], 9);
+    assert!(cluster.nodes[0].ended(SOON).success());
+    expect(&mut other, &[("SELECT 1", "OK"), (&format!("EXISTS k{}", answered[1] + 1), "0")]).await;
+}
