@@ -145,8 +145,10 @@ impl Shared {
 
 async fn serve(shared: Arc<Shared>, operation: &'static Operation, request: Request) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
-    shared.admit(operation.call.name(), &mut head).await?;
-    calls::answer(&shared, operation, head, body).await
+    let is_retry = operation.method != Method::GET && headers::is_retry(operation.call, &head.headers).unwrap_or(false);
+    let refused = |problem: Problem| if is_retry { problem.of_retry() } else { problem };
+    shared.admit(operation.call.name(), &mut head).await.map_err(refused)?;
+    calls::answer(&shared, operation, head, body).await.map_err(refused)
 }
 
 async fn no_route(State(shared): State<Arc<Shared>>, mut head: Parts) -> Result<Response, Problem> {

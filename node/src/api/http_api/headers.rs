@@ -93,18 +93,24 @@ impl Write {
             _ => return Err(Problem::invalid("send only one of Driftkv-Context, If-Match and If-None-Match")),
         };
         let key = Header::IdempotencyKey.get(headers)?;
-        let is_retry = match Header::Retry.get(headers)? {
-            // Any attempt may be a repetition. A counter remembers each of those, so it must be told.
-            None => key.is_some() && call != Call::Update,
-            Some("false") => false,
-            Some("true") if key.is_some() => true,
-            Some("true") => return Err(Header::Retry.wrong("a retry needs the Idempotency-Key of its first attempt")),
-            Some(_) => return Err(Header::Retry.wrong("allowed is true or false")),
-        };
-        let is_retry = is_retry || (key.is_some() && is_repeated(headers));
+        let is_retry = is_retry(call, headers)?;
         let request_id = key.map(|key| request_id(call, target, key)).transpose()?.unwrap_or_default();
         Ok(Write { condition, request_id, is_retry })
     }
+}
+
+/// Whether the write with these headers may have been sent before.
+pub fn is_retry(call: Call, headers: &HeaderMap) -> Result<bool, Problem> {
+    let key = Header::IdempotencyKey.get(headers)?;
+    let is_marked = match Header::Retry.get(headers)? {
+        // Any attempt may be a repetition. A counter remembers each of those, so it must be told.
+        None => key.is_some() && call != Call::Update,
+        Some("false") => false,
+        Some("true") if key.is_some() => true,
+        Some("true") => return Err(Header::Retry.wrong("a retry needs the Idempotency-Key of its first attempt")),
+        Some(_) => return Err(Header::Retry.wrong("allowed is true or false")),
+    };
+    Ok(is_marked || (key.is_some() && is_repeated(headers)))
 }
 
 fn read_context(text: &str, has_leader: bool) -> Result<Bytes, Problem> {

@@ -61,6 +61,13 @@ impl Problem {
         Problem { status, maybe_applied: self.maybe_applied || maybe_applied, ..self }
     }
 
+    /// The same refusal for a retry. A node that is not ready, or does not admit the caller, never looks for earlier
+    /// attempts, and another node may have applied one.
+    pub fn of_retry(self) -> Problem {
+        let is_unadmitted = matches!(self.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
+        Problem { maybe_applied: self.maybe_applied || self.is_retriable || is_unadmitted, ..self }
+    }
+
     /// The body of the response.
     pub fn text(&self) -> String {
         let problem = driftkv_json::Problem {

@@ -39,6 +39,11 @@ async fn a_node_that_opens_its_data_is_alive_and_not_ready_and_serves_afterwards
         let early = Http::open(node.client, version).await.send("PUT /v1/buckets/b/keys/k", &[], "v").await;
         assert!(early.problem(503, "NOT_READY").contains("still starting: "), "{early:?}");
         assert_eq!((early.header("retry-after"), &early.json()["maybeApplied"]), (Some("1"), &false.into()));
+        for mark in [("driftkv-retry", "true"), ("x-envoy-attempt-count", "2")] {
+            let (mut http, headers) = (Http::open(node.client, version).await, [("idempotency-key", "order-1"), mark]);
+            let again = http.send("PATCH /v1/buckets/b/maps/k", &headers, "").await;
+            assert_eq!((again.status, &again.json()["maybeApplied"]), (503, &true.into()), "{mark:?}");
+        }
     }
     cluster.client(0).put("b", "k", "v", Default::default()).await.expect("the client turns to another node");
     eventually("the progress is logged", async || node.log().contains("still starting: ").then_some(())).await;
