@@ -113,6 +113,7 @@ impl Regions {
         if let Some(why) = gateway::refusal(shared, caller, &call) {
             return asker.answer(shared, Release::Now, RegionAnswer::Refusal(why));
         }
+        self.greetings.note_call(shared, caller, region);
         match call.request {
             RegionRequest::Greet(progress) => {
                 let greeting = self.greetings.answer(shared, reaping, caller, region, progress);

@@ -3940,6 +3940,9 @@ pub struct RegionStatus {
     /// keys are on their way, or just were; on a slow link they hold up all answers
     #[prost(bool, tag = "16")]
     pub is_crossing: bool,
+    /// since its last call of any kind to this node, if that was in the last seconds
+    #[prost(uint64, optional, tag = "17")]
+    pub called_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionReport {

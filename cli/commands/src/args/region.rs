@@ -43,7 +43,7 @@ pub enum RegionCommand {
     },
     /// Give another region up for good
     ///
-    /// If it still answers or reports, the backlogs drain first, so stop its clients. Otherwise the writes that it
+    /// If it still answers or calls, the backlogs drain first, so stop its clients. Otherwise the writes that it
     /// has not sent are lost. Afterwards only a new cluster can take its name. Run this in each region
     /// that remains.
     Remove {

@@ -16,6 +16,10 @@ use super::{buckets_with, named};
 
 /// For how long a region may be silent in the middle of its drain.
 const SILENCE_MAX: Duration = Duration::from_secs(600);
+/// How often in a row all nodes of a region must report that nothing is left. A node makes a report after its last one
+/// has arrived, so only every second round is known to be new. The second shows that the hints are gone, and the fourth
+/// that their writes have arrived.
+const EMPTY_ROUNDS: u8 = 4;
 
 /// Why it is too early. Nothing is wrong with the caller, which should look again later.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -67,7 +71,9 @@ pub struct Arrival {
     without_hints: BTreeSet<u64>,
     /// Runs from the look after the one at which the last of them was.
     since_hints: Option<Stopwatch>,
-    /// Since when all nodes of the region are known to have no hints and no backlog.
+    /// How often in a row all nodes of the region have reported no hints and no backlog.
+    empty_rounds: u8,
+    /// When the last of those rounds has ended.
     emptied_at: Option<Duration>,
     /// Runs from then, or else from the first look.
     since_emptied: Stopwatch,
@@ -161,8 +167,8 @@ impl Arrival {
         if !is_silent && summary.state != State::Refused {
             return ours.and(theirs).map_or_else(GiveUp::Wait, |()| GiveUp::Drained);
         }
-        // Our calls do not get through, but what can be lost depends on its calls.
-        if summary.receiving.is_some() {
+        // Our calls do not get through, but what can be lost depends on its calls. Reports are rare on a slow link.
+        if summary.receiving.is_some() || called_ms(members, &self.region).is_some() {
             return theirs.map_or_else(GiveUp::Wait, |()| GiveUp::Received);
         }
         if self.heard_at.is_some_and(|at| asked_at < at + SILENCE_MAX) {
@@ -176,25 +182,33 @@ impl Arrival {
     fn note_signs_of_life(&mut self, members: &[&StatusReply], asked_at: Duration) {
         let views = members.iter().filter_map(|member| view_of(member, &self.region));
         let answers = views.filter(|view| view.is_reachable).map(|view| view.silent_ms);
-        let age_ms = answers.chain(reports(members, &self.region).into_iter().map(|(_, age_ms)| age_ms)).min();
+        let reports = reports(members, &self.region).into_iter().map(|(_, age_ms)| age_ms);
+        let age_ms = answers.chain(reports).chain(called_ms(members, &self.region)).min();
         let heard_at = age_ms.and_then(|age_ms| asked_at.checked_sub(Duration::from_millis(age_ms)));
         self.heard_at = self.heard_at.max(heard_at.filter(|at| !at.is_zero()));
     }
 
-    /// All its nodes must report an empty backlog twice in a row, because one may hand a hint to another between
-    /// their reports. The second one is made after the first has arrived, however slow the link is. `made_at` allows
-    /// for the usual way of a report.
+    /// All its nodes must report an empty backlog several times in a row, because one may hand a hint to another
+    /// between their reports. `made_at` allows for the usual way of a report.
     fn look_at_theirs(&mut self, members: &[&StatusReply], made_at: Duration, now: Duration) -> Result<(), Obstacle> {
         let age = made_at.saturating_sub(self.emptied_at.unwrap_or_default());
         let outcome = theirs_empty(members, &self.region, age.min(self.since_emptied.read(members, &self.region)));
-        if outcome.is_ok() && self.emptied_at.is_none() {
+        if outcome.is_ok() && self.empty_rounds + 1 < EMPTY_ROUNDS {
+            self.empty_rounds += 1;
             (self.emptied_at, self.since_emptied) = (Some(now), Stopwatch::default());
             self.since_emptied.read(members, &self.region);
             return Err(Obstacle::Unconfirmed);
         }
-        self.emptied_at.take_if(|_| matches!(outcome, Err(Obstacle::Receiving { .. })));
+        if matches!(outcome, Err(Obstacle::Receiving { .. })) {
+            (self.empty_rounds, self.emptied_at) = (0, None);
+        }
         outcome
     }
+}
+
+/// The time since the last call of `region` to any member, if that was lately.
+fn called_ms(members: &[&StatusReply], region: &str) -> Option<u64> {
+    members.iter().filter_map(|member| view_of(member, region)?.called_ms).min()
 }
 
 /// An offer that cannot be withdrawn does not count. If the region still wants that bucket, its reports say so.

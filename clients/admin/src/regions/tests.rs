@@ -33,7 +33,7 @@ fn members(change: impl Fn(u64, &mut RegionStatus)) -> Vec<StatusReply> {
         let idle = |node: String| Some(RegionProgress { node, members: 3, ..RegionProgress::default() });
         let mut us = RegionStatus { name: "us".to_owned(), is_linked: true, is_reachable: true, ..Default::default() };
         us.sending = idle(format!("n{at}"));
-        us.receiving = vec![RegionReport { progress: idle(format!("u{at}")), age_ms: 500 }];
+        us.receiving = vec![RegionReport { progress: idle(format!("u{at}")), age_ms: 400 }];
         change(at, &mut us);
         let name = format!("n{at}");
         StatusReply { incarnation: at, name, layout_version: 4, regions: vec![us], ..StatusReply::default() }
@@ -69,11 +69,12 @@ fn look_to_give_up(arrival: &mut Arrival, members: &[StatusReply], ms: u64) -> G
     arrival.look_to_give_up(&linked(), &at_clock(members, ms).iter().collect::<Vec<_>>(), at, at)
 }
 
-/// The verdict after three looks.
+/// The verdict after five looks.
 fn give_up(members: &[StatusReply], waited_ms: u64) -> GiveUp {
     let mut arrival = Arrival::new("us");
-    look_to_give_up(&mut arrival, members, 0);
-    look_to_give_up(&mut arrival, members, waited_ms / 2);
+    for quarter in 0..4 {
+        look_to_give_up(&mut arrival, members, quarter * waited_ms / 4);
+    }
     look_to_give_up(&mut arrival, members, waited_ms)
 }
 
@@ -229,6 +230,14 @@ fn a_region_is_not_silent_while_a_large_state_crosses() {
 }
 
 #[test]
+fn a_region_whose_calls_arrive_is_not_lost_between_two_reports() {
+    let (mut arrival, mut calling) = (Arrival::new("us"), apart(9_000));
+    calling[1].regions[0].called_ms = Some(500);
+    assert_eq!(look_to_give_up(&mut arrival, &calling, 1_000), GiveUp::Wait(Obstacle::Unreported { reported: 0 }));
+    assert_eq!(look_to_give_up(&mut arrival, &apart(14_000), 6_000), GiveUp::Wait(Obstacle::Interrupted));
+}
+
+#[test]
 fn a_region_that_cannot_be_called_but_still_calls_sends_its_backlog_first() {
     for is_refused in [false, true] {
         let calling = |keys| {
@@ -258,8 +267,12 @@ fn a_hint_that_is_handed_over_between_two_reports_is_waited_for() {
     look_to_give_up(&mut arrival, &idle, 0);
     assert_eq!(look_to_give_up(&mut arrival, &idle, 1_000), GiveUp::Wait(Obstacle::Unconfirmed));
     assert!(matches!(look_to_give_up(&mut arrival, &idle, 1_100), GiveUp::Wait(Obstacle::Unreported { .. })));
+    for ms in [2_000, 3_000] {
+        assert_eq!(look_to_give_up(&mut arrival, &idle, ms), GiveUp::Wait(Obstacle::Unconfirmed), "they may be old");
+    }
     let pending = members(|at, us| theirs(us).keys_pending = u64::from(at == 1));
-    assert!(matches!(look_to_give_up(&mut arrival, &pending, 2_000), GiveUp::Wait(Obstacle::Receiving { .. })));
+    assert!(matches!(look_to_give_up(&mut arrival, &pending, 4_000), GiveUp::Wait(Obstacle::Receiving { .. })));
+    assert_eq!(look_to_give_up(&mut arrival, &idle, 5_000), GiveUp::Wait(Obstacle::Unconfirmed));
 }
 
 #[test]

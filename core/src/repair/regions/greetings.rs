@@ -40,6 +40,8 @@ struct Greeter {
     greet_at: Time,
     /// The greeting with the last report, if it has no answer, and when it was sent.
     unanswered: Option<(u64, Time)>,
+    /// When a call of that region has last arrived.
+    called_at: Option<Time>,
     /// What the nodes of that region have reported, by their names, and when.
     reports: BTreeMap<String, (Progress, Time)>,
 }
@@ -86,8 +88,7 @@ impl Greetings {
             }
             let speed = if is_joining(shared, name) { JOINING_SPEED } else { 1 };
             greeter.greet_at = now.plus(shared.settings.region_interval_ms / speed);
-            // A node whose report gets no answer makes the next one at its first greeting after the timeout.
-            greeter.reports.retain(|_, (_, at)| at.until(now) < timeout_ms + 2 * shared.settings.region_interval_ms);
+            greeter.reports.retain(|_, (_, at)| at.until(now) < timeout_ms);
             // On a slow link, a row of old reports would look like new ones, and end a drain before its last writes.
             let report = if greeter.unanswered.is_none() { progress } else { Progress::default() };
             let op = shared.call_region_by_name(Release::Now, name.clone(), RegionRequest::Greet(report));
@@ -128,6 +129,14 @@ impl Greetings {
         self.has_news = true;
         hear(shared, name, token);
         is_accepted
+    }
+
+    /// Notes a sign of life, if `from` is the cluster that was accepted as `caller`.
+    pub(super) fn note_call(&mut self, shared: &Shared, caller: &str, from: RegionId) {
+        let is_accepted = shared.regions().and_then(|regions| regions.name_of(from)).is_some_and(|name| name == caller);
+        if let Some(greeter) = self.of.get_mut(caller).filter(|_| is_accepted) {
+            greeter.called_at = Some(shared.now());
+        }
     }
 
     /// Greets a node of the region `caller`, which says that it is `from`.
@@ -190,6 +199,7 @@ impl Greetings {
             let (link, now) = (shared.links.of.get(name)?, shared.now());
             let partner = partners.values().find(|partner| partner.name == *name);
             let reports = self.of.get(name)?.reports.values().map(|(progress, at)| (progress.clone(), at.until(now)));
+            let called_ms = self.of.get(name)?.called_at.map(|at| at.until(now));
             Some(RegionStatus {
                 name: name.clone(),
                 address: region.address.clone(),
@@ -207,6 +217,7 @@ impl Greetings {
                 hashes_sent: partner.map_or(0, |partner| partner.calls.hashes_sent),
                 clock_ms: now.0,
                 is_crossing: partner.is_some_and(|partner| partner.calls.is_crossing(shared)),
+                called_ms: called_ms.filter(|age_ms| *age_ms < shared.region_timeout_ms()),
             })
         };
         shared.regions().into_iter().flat_map(|regions| &regions.others).filter_map(one).collect()

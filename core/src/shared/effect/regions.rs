@@ -55,6 +55,8 @@ pub struct RegionStatus {
     pub clock_ms: u64,
     /// Whether keys are on their way, or just were. On a slow link they hold up all answers.
     pub is_crossing: bool,
+    /// The time since its last call of any kind, if that was lately.
+    pub called_ms: Option<u64>,
 }
 
 /// Asks to be answered when other regions have a write.

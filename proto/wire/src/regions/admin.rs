@@ -70,5 +70,6 @@ pub(crate) fn status(status: RegionStatus) -> v1::RegionStatus {
         hashes_sent: status.hashes_sent,
         clock_ms: status.clock_ms,
         is_crossing: status.is_crossing,
+        called_ms: status.called_ms,
     }
 }

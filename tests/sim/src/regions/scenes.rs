@@ -133,7 +133,7 @@ fn many_keys_are_reaped_over_a_slow_link(stage: &mut Stage) {
     });
 }
 
-/// A drain takes the second report that arrives for a new one, so that must not be on its way already.
+/// A drain takes every second report that arrives for a new one, so that must not be on its way already.
 fn a_report_is_held_up(stage: &mut Stage) {
     let is_report: fn(&RegionRequest) -> bool =
         |request| matches!(request, RegionRequest::Greet(it) if !it.node.is_empty());

@@ -181,8 +181,10 @@ fn a_region_that_answers_keeps_its_address_and_goes_when_both_backlogs_have_drai
     assert!(ordered(&pass(&mut world, &drains, 20)).is_none());
     world.node(1).regions[0].receiving[0].progress.as_mut().unwrap().keys_pending = 0;
     assert!(ordered(&pass(&mut world, &Drains::default(), 30)).is_none(), "a new operator begins again");
-    assert!(ordered(&pass(&mut world, &drains, 30)).is_none(), "its nodes must report twice");
-    let plan = pass(&mut world, &drains, 40);
+    for second in [30, 40, 50] {
+        assert!(ordered(&pass(&mut world, &drains, second)).is_none(), "its nodes must report four times");
+    }
+    let plan = pass(&mut world, &drains, 60);
     let request = ordered(&plan).unwrap();
     assert_eq!((&*request.regions_gone[0], &request.regions), (&ID[..], &None));
 }
