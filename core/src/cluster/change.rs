@@ -41,7 +41,7 @@ pub(crate) use safety::next_layout;
 const RECORD: &[u8] = b"chain";
 /// How long a change may take until its operator is told that nobody knows the outcome.
 const CHANGE_MS: u64 = 3_500;
-/// How long the members may take to answer in one round.
+/// How long the members may take to answer in each of the two phases of a round.
 const ROUND_MS: u64 = 500;
 /// How long a proposer that was outvoted waits at least before it tries again, and how much longer at
 /// most. Two that wait equally long could outvote each other for ever.
@@ -269,7 +269,8 @@ impl LayoutChanges {
             // Somebody else was promised more in the meantime.
             Err(_) => None,
         };
-        if let Some(Change { step: Step::Voting { own: place, .. }, .. }) = &mut self.change {
+        if let Some(Change { step: Step::Voting { own: place, .. }, at, .. }) = &mut self.change {
+            *at = shared.now().plus(ROUND_MS);
             own.into_iter().for_each(|own| *place = own);
         }
         for to in shared.other_members() {

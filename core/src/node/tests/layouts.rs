@@ -241,6 +241,25 @@ fn nothing_changes_while_a_member_runs_an_old_release() {
     assert_eq!(versions(&net), [1, 1, 1]);
 }
 
+/// Otherwise slow disks or links would make every round begin anew before its votes arrive.
+#[test]
+fn slow_promises_leave_the_votes_their_whole_time() {
+    let mut net = three();
+    net.cut.insert(2);
+    net.unsynced.extend([0, 1]);
+    propose(&mut net, 0, 1, 1, zone(0, "new"));
+    let ballot = net.nodes[0].changes.promised();
+    net.pass(300);
+    net.sync(1);
+    net.unsynced.insert(1);
+    net.sync(0);
+    net.pass(300);
+    assert_eq!(net.nodes[0].changes.promised(), ballot, "the first round goes on");
+    net.sync(1);
+    net.pass(300);
+    assert_eq!(versions(&net), [2, 2, 1]);
+}
+
 #[test]
 fn a_change_without_a_majority_says_that_nobody_knows() {
     let mut net = three();
