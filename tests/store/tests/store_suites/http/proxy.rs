@@ -27,6 +27,7 @@ async fn nginx_as_the_manual_sets_it_up_leaves_keys_values_and_hosts_alone() {
     let cluster = Cluster::start(keyring.secure(one_node())).await;
     let (home, address) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], ports::free_base_port())));
     let site = MANUAL.split("```nginx\n").nth(1).unwrap().split("```").next().unwrap();
+    assert!(site.contains("proxy_next_upstream off;"), "nginx would repeat a PUT at the next address of the name");
     let site = site.replace("demo.db.svc:7400", &cluster.nodes[0].client.to_string());
     let site = site
         .replace("127.0.0.1:8080", &address.to_string())
