@@ -174,8 +174,12 @@ impl Arrival {
         if self.heard_at.is_some_and(|at| asked_at < at + SILENCE_MAX) {
             return GiveUp::Wait(Obstacle::Interrupted);
         }
-        // A refusal comes at once, so the region may not have had the time to call members that have just started.
-        let has_listened = is_silent || asked_at >= Duration::from_millis(FIRST_ANSWER_MS);
+        // Its calls may all go to that member.
+        if let Some(node) = unseen(layout, members) {
+            return GiveUp::Wait(Obstacle::MemberSilent { node });
+        }
+        // One look proves no silence. Members may have just started, or the one that the region has called may be gone.
+        let has_listened = asked_at >= Duration::from_millis(FIRST_ANSWER_MS);
         if has_listened { GiveUp::AtOnce } else { GiveUp::Wait(Obstacle::Unreported { reported: 0 }) }
     }
 
@@ -209,6 +213,14 @@ impl Arrival {
 /// The time since the last call of `region` to any member, if that was lately.
 fn called_ms(members: &[&StatusReply], region: &str) -> Option<u64> {
     members.iter().filter_map(|member| view_of(member, region)?.called_ms).min()
+}
+
+/// A member that has not answered the caller, although it runs, because others are connected to it.
+fn unseen(layout: &Layout, members: &[&StatusReply]) -> Option<String> {
+    let peers = || members.iter().flat_map(|member| &member.peers).filter(|peer| peer.is_connected);
+    let mut absent =
+        layout.members.iter().filter(|member| members.iter().all(|it| it.incarnation != member.incarnation));
+    absent.find(|member| peers().any(|peer| peer.incarnation == member.incarnation)).map(|member| member.name.clone())
 }
 
 /// An offer that cannot be withdrawn does not count. If the region still wants that bucket, its reports say so.

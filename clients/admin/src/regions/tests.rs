@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use driftkv_proto::v1::{Member, RegionProgress, RegionReport, RegionStatus, StatusReply};
+use driftkv_proto::v1::{Member, PeerStatus, RegionProgress, RegionReport, RegionStatus, StatusReply};
 
 use super::*;
 
@@ -214,10 +214,11 @@ fn a_region_that_answers_is_given_up_only_when_both_backlogs_have_drained() {
 }
 
 #[test]
-fn a_silent_or_refused_region_is_given_up_at_once_but_not_by_members_that_have_just_started() {
+fn a_silent_or_refused_region_is_given_up_after_five_seconds_but_not_by_members_that_have_just_started() {
     assert!(matches!(give_up(&refused(), 0), GiveUp::Wait(_)));
     assert_eq!(give_up(&refused(), 5_000), GiveUp::AtOnce);
-    assert_eq!(give_up(&apart(9_000)[..2], 0), GiveUp::AtOnce);
+    assert!(matches!(give_up(&apart(9_000), 0), GiveUp::Wait(_)));
+    assert_eq!(give_up(&apart(9_000), 5_000), GiveUp::AtOnce);
     assert!(matches!(give_up(&apart(0), 0), GiveUp::Wait(_)));
     assert!(matches!(give_up(&[], 9_000), GiveUp::Wait(_)));
 }
@@ -227,6 +228,16 @@ fn a_region_is_not_silent_while_a_large_state_crosses() {
     let mut slow = apart(9_000);
     slow[1].regions[0].is_crossing = true;
     assert!(matches!(give_up(&slow, 9_000), GiveUp::Wait(Obstacle::Unreported { .. })));
+}
+
+#[test]
+fn a_region_is_not_lost_while_it_may_call_a_member_that_has_not_answered() {
+    let mut seen = apart(9_000)[..2].to_vec();
+    seen[0].peers = vec![PeerStatus { incarnation: 2, is_connected: true, ..PeerStatus::default() }];
+    assert_eq!(give_up(&seen, 9_000), GiveUp::Wait(Obstacle::MemberSilent { node: "n2".to_owned() }));
+    seen[0].peers[0].is_connected = false;
+    assert!(matches!(give_up(&seen, 4_000), GiveUp::Wait(_)), "it needs a moment to find another member");
+    assert_eq!(give_up(&seen, 5_000), GiveUp::AtOnce);
 }
 
 #[test]

@@ -118,7 +118,8 @@ fn giving_up(region: &Region, verdict: &GiveUp) -> String {
                 .to_owned()
         }
         GiveUp::Wait(_) => {
-            format!("Its clients must have left, and all its nodes must run and reach this region. {WAY_OUT}")
+            let quiet = "Its clients must have left, any third region must pause its writes";
+            format!("{quiet}, and all its nodes must run and reach this region. {WAY_OUT}")
         }
     };
     format!("{start} when both backlogs have drained. {why}")

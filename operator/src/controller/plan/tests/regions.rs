@@ -175,6 +175,7 @@ fn a_region_that_answers_keeps_its_address_and_goes_when_both_backlogs_have_drai
     for second in [0, 10] {
         let plan = pass(&mut world, &drains, second);
         assert!(ordered(&plan).is_none() && message(&plan, SHARED).contains("when both backlogs have drained"));
+        assert!(message(&plan, SHARED).contains("third region"), "its writes count in the backlog that is relayed");
     }
     backlog(&mut world, 0, 0);
     world.node(1).regions[0].receiving[0].progress.as_mut().unwrap().keys_pending = 1;
@@ -190,20 +191,24 @@ fn a_region_that_answers_keeps_its_address_and_goes_when_both_backlogs_have_drai
 }
 
 #[test]
-fn a_lost_region_goes_at_once_even_in_a_rollout_but_not_in_an_experiment() {
+fn a_lost_region_goes_even_in_a_rollout_but_not_in_an_experiment() {
     let (mut world, drains) = (linked(), Drains::default());
     declare(&mut world, json!({"gone": ID_TEXT}));
     cut(&mut world, 60_000);
     backlog(&mut world, 5, 60_000);
     world.pod(2).revision = "r0".to_owned();
     world.observed.nodes.remove(&0);
-    assert_eq!(ordered(&pass(&mut world, &drains, 0)).unwrap().regions_gone.len(), 1);
+    assert!(ordered(&pass(&mut world, &drains, 0)).is_none(), "that node runs, and may get its calls");
+    for ordinal in [1, 2] {
+        world.peer(ordinal, 0).is_connected = false;
+    }
+    assert_eq!(ordered(&pass(&mut world, &drains, 5)).unwrap().regions_gone.len(), 1);
     world.experiment(ChaosPhase::Active, ChaosState::Injected);
-    let plan = pass(&mut world, &drains, 1);
+    let plan = pass(&mut world, &drains, 6);
     assert!(ordered(&plan).is_none() && message(&plan, SHARED).contains("ten minutes"));
     world.cluster.status = None;
-    assert!(ordered(&pass(&mut world, &drains, 2)).is_none(), "the link needs a moment after the experiment");
-    assert!(ordered(&pass(&mut world, &drains, 601)).is_some());
+    assert!(ordered(&pass(&mut world, &drains, 7)).is_none(), "the link needs a moment after the experiment");
+    assert!(ordered(&pass(&mut world, &drains, 606)).is_some());
 }
 
 #[test]
