@@ -23,12 +23,14 @@ def test_visits(driftkv_bucket, label):
     assert driftkv_bucket.counter("visits").add() == 1
 """
 WAITING = """
-import pathlib, sys
+import pathlib, select, sys
 
 def test_waits(driftkv_bucket):
     driftkv_bucket.put("ada", "here")
     pathlib.Path("waiting").touch()
-    sys.stdin.read()
+    # A blocking read would miss a signal that comes just before its system call.
+    while not select.select([sys.stdin], [], [], 0.1)[0]:
+        pass
 """
 CROWDED = """
 import os, resource
