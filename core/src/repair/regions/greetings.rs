@@ -133,10 +133,14 @@ impl Greetings {
 
     /// Notes a sign of life, if `from` is the cluster that was accepted as `caller`.
     pub(super) fn note_call(&mut self, shared: &Shared, caller: &str, from: RegionId) {
-        let is_accepted = shared.regions().and_then(|regions| regions.name_of(from)).is_some_and(|name| name == caller);
-        if let Some(greeter) = self.of.get_mut(caller).filter(|_| is_accepted) {
+        if let Some(greeter) = self.of_accepted(shared, caller, from) {
             greeter.called_at = Some(shared.now());
         }
+    }
+
+    fn of_accepted(&mut self, shared: &Shared, caller: &str, from: RegionId) -> Option<&mut Greeter> {
+        let is_accepted = shared.regions()?.name_of(from).is_some_and(|name| name == caller);
+        self.of.get_mut(caller).filter(|_| is_accepted)
     }
 
     /// Greets a node of the region `caller`, which says that it is `from`.
@@ -150,8 +154,7 @@ impl Greetings {
     ) -> RegionAnswer {
         let none = Regions::default();
         let (regions, settings) = (shared.regions().unwrap_or(&none), &shared.settings);
-        if let Some(greeter) =
-            self.of.get_mut(caller).filter(|_| regions.name_of(from).is_some_and(|name| name == caller))
+        if let Some(greeter) = self.of_accepted(shared, caller, from)
             && (1..=MEMBER_TEXT_BYTES_MAX).contains(&progress.node.len())
             && greeter.reports.len() < 2 * REPLICAS_MAX as usize
         {
