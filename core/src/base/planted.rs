@@ -372,6 +372,8 @@ pub enum Bug {
     UnchangedRetryIsNotWritten,
     /// A stopping node does not tell the members that join meanwhile (Redis keys).
     StopForgetsNewcomers,
+    /// A stopping node does not tell the members that it suspects (Redis keys).
+    StopForgetsSuspects,
     /// A write that has lost one owner does not ask another that was away when it began (Redis keys).
     ReturnedOwnerIsNotAsked,
     /// Only the coordinator of a put makes its key pending (Regions).

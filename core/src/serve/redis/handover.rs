@@ -138,8 +138,11 @@ impl Handover {
             (round.version, self.has_waited) = (newer.version, false);
             round.awaited.extend(shared.other_members());
         }
+        // A member that only this node suspects does not know that, and may send a forward just before the end.
+        let may_forward =
+            |member| shared.is_stopping && shared.peers.may_be_slow(member) && !planted(Bug::StopForgetsSuspects);
         round.awaited.retain(|member| match shared.peers.level(*member) {
-            Some(level) => level >= LEVEL && shared.peers.is_answering(*member, shared.now()),
+            Some(level) => level >= LEVEL && (shared.peers.is_answering(*member, shared.now()) || may_forward(*member)),
             None => !self.has_waited,
         });
         if round.awaited.is_empty() || shared.now() >= round.until {

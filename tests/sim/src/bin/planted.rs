@@ -193,7 +193,7 @@ const REGIONS: &[(Bug, Invariant)] = &[
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 80] = [
+const SCRIPTED: [(Bug, Invariant, &str); 81] = [
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
     (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_does_not_lose_its_ttl"),
     (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
@@ -201,6 +201,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 80] = [
     (Bug::FirstOwnerAsksNobody, Invariant::RepliesAreExact, "a_first_owner_stops_during_an_increment"),
     (Bug::UnchangedRetryIsNotWritten, Invariant::Linearizable, "a_delete_arrives_after_its_retry_found_nothing"),
     (Bug::StopForgetsNewcomers, Invariant::EveryRequestEnds, "a_member_joins_while_a_first_owner_stops"),
+    (Bug::StopForgetsSuspects, Invariant::EveryRequestEnds, "a_first_owner_stops_while_it_suspects_a_member"),
     (Bug::ReturnedOwnerIsNotAsked, Invariant::EveryRequestEnds, "a_slow_write_outlasts_two_restarts"),
     (Bug::InterestAtAskedOnly, Invariant::WatchersLearn, "a_watched_change_reaches_only_one_owner"),
     (Bug::WatchTakesEarlierRead, Invariant::ChangesStay, "a_watch_arrives_during_a_slow_read"),

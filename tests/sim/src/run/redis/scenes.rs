@@ -36,6 +36,7 @@ scenes! {
     a_first_owner_stops_during_an_increment: Three,
     a_member_joins_while_a_first_owner_stops: Three,
     a_member_joins_after_a_first_owner_has_announced_its_stop: Three,
+    a_first_owner_stops_while_it_suspects_a_member: Three,
     a_slow_write_outlasts_two_restarts: Three,
     a_silent_cut_hides_the_first_owner_of_an_idle_key: Four,
     a_busy_limiter_goes_through_rollouts: Usual,
@@ -234,6 +235,21 @@ fn join_during_a_stop(stage: &mut Stage, is_answered: bool) {
     stage.wait_until("the newcomer serves", |stage| stage.world.is_serving(newcomer));
     stage.wait(30);
     run(stage, newcomer, "INCRBY 1");
+    stage.world.stop(row[0]);
+    stage.world.start(row[0]);
+    stage.heal();
+}
+
+/// The member has missed one write, but it is healthy, and its forward would be under way when the stop ends.
+fn a_first_owner_stops_while_it_suspects_a_member(stage: &mut Stage) {
+    let row = row(stage);
+    stage.world.lose(row[2], |message| matches!(message, Message::Replicate(_)));
+    stage.world.lose(row[0], |message| matches!(message, Message::FenceAnswer { .. } | Message::Forward { .. }));
+    run(stage, row[0], "INCRBY 1");
+    stage.wait(300);
+    stage.world.begin_stop(row[0]);
+    stage.wait(30);
+    run(stage, row[2], "INCRBY 4");
     stage.world.stop(row[0]);
     stage.world.start(row[0]);
     stage.heal();
