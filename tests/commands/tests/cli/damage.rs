@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use driftkv_admin::{AdminEndpoint, ask, ring};
 use driftkv_harness::command::{run, wait_for};
+use driftkv_harness::segments;
 use driftkv_proto::v1::GiveUpRequest;
 use serde_json::{Value, json};
 
@@ -25,15 +26,19 @@ fn places(data: &Path, text: &str) -> Vec<(PathBuf, usize)> {
     files.filter(|file| file.extension().is_some_and(|ending| ending == "segment")).filter_map(place).collect()
 }
 
-/// Writes to the bucket `filler` until these nodes have `text` only in sealed segments.
+/// Writes to the bucket `filler` until these nodes have `text` only in sealed segments. A segment is sealed once the
+/// next one lists it. Its summary does not show that, because that file is made first.
 pub fn seal(site: &Site, nodes: &[&str], text: &str) {
     fs::write(site.directory.path().join("filler"), "f".repeat(200 << 10)).unwrap();
     let mut number = 0;
     wait_for("the segments to be sealed", || {
         number += 1;
         site.driftkv(&format!("put {number} -b filler -f filler -w {}", nodes.len())).ended(0);
-        let mut all = nodes.iter().flat_map(|node| places(&site.directory.path().join(node), text));
-        all.find(|(file, _)| !file.with_extension("summary").exists()).map_or(Ok(()), |open| Err(format!("{open:?}")))
+        nodes.iter().map(|node| site.directory.path().join(node)).try_for_each(|data| {
+            let sealed: Vec<PathBuf> = segments::sealed(&data).into_iter().map(|segment| segment.path).collect();
+            let open = places(&data, text).into_iter().find(|(file, _)| !sealed.contains(file));
+            open.map_or(Ok(()), |open| Err(format!("{open:?}")))
+        })
     });
 }
 
