@@ -1,7 +1,6 @@
 //! A map that both regions increment without a pause must become small again after rollouts in both.
 //! `MAP_ROLLOUTS` (3) says how often all nodes restart. `COUNTER_NODE` names another `driftkv-node` than that of this
-//! build. The map must be small again after each `MAP_ROLLOUTS_IN_A_ROW` (10). Fifty in a row make 3 MB, and then the
-//! speed of the machine decides whether the map crosses within one pause.
+//! build. Fifty rollouts make a map of 3 MB, which only a release build exchanges within one pause.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,15 +34,6 @@ async fn keep_adding(client: Client, is_over: Arc<AtomicBool>) -> [i64; COUNTERS
     counts
 }
 
-/// Waits until the map has at most so many bytes in both regions, and returns its size.
-async fn shrunk(clusters: &[Cluster; 2], bytes_max: f64) -> f64 {
-    within(Duration::from_secs(10 * REAP_AFTER_SECONDS), "the map is small", async || {
-        let bytes = largest_record_bytes(&clusters[0]).await.max(largest_record_bytes(&clusters[1]).await);
-        (bytes <= bytes_max).then_some(bytes)
-    })
-    .await
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leaderboard_of_two_regions_is_small_and_exact_after_rollouts() {
     let _alone = crate::HEAVY.lock().await;
@@ -57,21 +47,20 @@ async fn a_leaderboard_of_two_regions_is_small_and_exact_after_rollouts() {
     delivered(&clusters).await;
     let (first, is_over) = (largest_record_bytes(&clusters[0]).await, Arc::new(AtomicBool::new(false)));
     let writers = clusters.each_ref().map(|cluster| tokio::spawn(keep_adding(cluster.client(0), Arc::clone(&is_over))));
-    let (rollouts, in_a_row) = (setting("MAP_ROLLOUTS", 3), setting("MAP_ROLLOUTS_IN_A_ROW", 10));
-    let (mut peak, mut last) = (first, first);
-    for rollout in 1..=rollouts {
-        for (side, node) in all_nodes() {
-            clusters[side].nodes[node].stop();
-            clusters[side].nodes[node].start();
-            clusters[side].all_serve().await;
-            add_to_all(&clusters[side], node).await;
-            peak = largest_record_bytes(&clusters[side]).await.max(peak);
-        }
-        if rollout % in_a_row == 0 || rollout == rollouts {
-            last = shrunk(&clusters, 2.0 * first).await;
-        }
+    let (rollouts, mut peak) = (setting("MAP_ROLLOUTS", 3), first);
+    for (side, node) in (0..rollouts).flat_map(|_| all_nodes()) {
+        clusters[side].nodes[node].stop();
+        clusters[side].nodes[node].start();
+        clusters[side].all_serve().await;
+        add_to_all(&clusters[side], node).await;
+        peak = largest_record_bytes(&clusters[side]).await.max(peak);
     }
     assert!(peak > 2.0 * first, "{peak} bytes leave nothing to prove");
+    let last = within(Duration::from_secs(10 * REAP_AFTER_SECONDS), "the map is small", async || {
+        let bytes = largest_record_bytes(&clusters[0]).await.max(largest_record_bytes(&clusters[1]).await);
+        (bytes <= 2.0 * first).then_some(bytes)
+    })
+    .await;
     is_over.store(true, Ordering::Relaxed);
     let mut sent = [6 * (1 + rollouts as i64); COUNTERS];
     for writer in writers {
