@@ -1,6 +1,7 @@
 //! What the log needs of a file system: one folder of numbered files. Tests replace it with a simulated disk.
 
 mod folder;
+mod pin;
 #[cfg(test)]
 pub(crate) mod simulated;
 

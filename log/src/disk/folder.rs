@@ -17,6 +17,7 @@ use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
+use super::pin::Pin;
 use super::{ANCHOR, BALLAST, Disk, FileId, Prefetch, SUMMARIES, Size};
 
 /// Where the system cannot read without waiting, a read that takes longer than this counts as one that has waited.
@@ -38,8 +39,7 @@ pub fn open_files_max() -> u64 {
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    /// The folder that `path` must lead to. While it is open, no other one gets its inode.
-    pinned: Option<File>,
+    pin: Option<Pin>,
     is_writable: bool,
     open: Mutex<BTreeMap<FileId, Arc<File>>>,
     open_max: usize,
@@ -54,7 +54,7 @@ impl Folder {
     pub fn new(path: &Path) -> Folder {
         Folder {
             path: path.to_owned(),
-            pinned: None,
+            pin: None,
             is_writable: true,
             open: Mutex::default(),
             open_max: open_files_max() as usize,
@@ -74,20 +74,12 @@ impl Folder {
     ///
     /// Errors: the folder cannot be opened.
     pub fn pinned(self) -> io::Result<Folder> {
-        Ok(Folder { pinned: Some(File::open(&self.path)?), ..self })
+        Ok(Folder { pin: Some(Pin::new(&self.path)?), ..self })
     }
 
     /// The path of the folder, unless it leads to another one.
     fn folder(&self) -> io::Result<&Path> {
-        if let Some(pinned) = &self.pinned
-            && let Ok(found) = fs::metadata(&self.path)
-        {
-            let own = pinned.metadata()?;
-            // A snapshot of btrfs has the same inode on another device.
-            if (found.dev(), found.ino()) != (own.dev(), own.ino()) {
-                return Err(io::Error::other("its path leads to another folder now; was it moved or unmounted?"));
-            }
-        }
+        self.pin.iter().try_for_each(|pin| pin.check(&self.path))?;
         Ok(&self.path)
     }
 

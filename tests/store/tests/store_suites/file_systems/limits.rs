@@ -15,7 +15,10 @@ use tempfile::TempDir;
 use super::{restart, start_on};
 use crate::store::{alone, strict};
 
-mounting!(fuse: a_second_machine_is_locked_out_of_a_shared_volume());
+mounting!(fuse:
+    a_second_machine_is_locked_out_of_a_shared_volume(),
+    a_node_does_not_go_on_in_a_copy_that_replaces_its_directory_beneath_the_mount(),
+);
 mounting!(ext4: a_node_with_more_segments_than_open_files_reads_them_from_a_cold_cache());
 mounting!(tmpfs: status_names_the_data_that_was_put_aside_when_it_blocks_a_replacement());
 
@@ -36,6 +39,27 @@ async fn a_second_machine_is_locked_out_of_a_shared_volume() {
         restart(&mut first).await;
     }
     keys.check_all(&client, 0..20, 0).await;
+}
+
+async fn a_node_does_not_go_on_in_a_copy_that_replaces_its_directory_beneath_the_mount() {
+    let server = TempDir::new().unwrap();
+    let Some(volume) = Volume::shared(server.path()) else { return };
+    let mut cluster = start_on(&volume, alone()).await;
+    let (keys, client) = (Keys::of("b", 500_000), cluster.client(0).once());
+    keys.put_all(&client, 0..10, 0).await;
+    let [place, copy, original] = ["n0", "copy", "original"].map(|name| server.path().join(name));
+    assert!(Command::new("cp").arg("-a").args([&place, &copy]).status().unwrap().success());
+    fs::rename(&place, &original).and_then(|()| fs::rename(&copy, &place)).unwrap();
+    let mut taken = 10;
+    while keys.put(&client, taken, 0).await.is_ok() {
+        taken += 1;
+        assert!(taken < 400, "the node goes on");
+    }
+    assert!(!cluster.nodes[0].ended(SOON).success());
+    assert!(cluster.nodes[0].log().contains("leads to another folder"), "{}", cluster.nodes[0].log());
+    fs::rename(&place, &copy).and_then(|()| fs::rename(&original, &place)).unwrap();
+    restart(&mut cluster).await;
+    keys.check_all(&cluster.client(0), 0..taken, 0).await;
 }
 
 /// Drops the log's files from the system's cache, as a log that is larger than the cache would.
