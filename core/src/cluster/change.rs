@@ -16,6 +16,7 @@
 //! `CHANGE_MS`.
 //! Not here: the rules of the votes without disk and time (`chain`), and their model check (`chain/model`).
 
+mod latency;
 mod safety;
 mod spread;
 mod vote;
@@ -35,17 +36,13 @@ use crate::shared::effect::{AdminReply, Effect, Event};
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
+use latency::Latency;
 use safety::may_lead;
 pub(crate) use safety::next_layout;
 
 const RECORD: &[u8] = b"chain";
 /// How long a change may take until its operator is told that nobody knows the outcome.
 const CHANGE_MS: u64 = 3_500;
-/// How long the members may take to answer in each of the two phases of a round.
-const ROUND_MS: u64 = 500;
-/// How long a proposer that was outvoted waits at least before it tries again, and how much longer at
-/// most. Two that wait equally long could outvote each other for ever.
-const PAUSE_MS: (u64, u64) = (50, 450);
 /// How many operators may wait until the changes of others are over.
 const WAITING_MAX: usize = 16;
 /// How often the chosen layout is sent to members that do not have it yet.
@@ -58,6 +55,7 @@ pub(crate) struct LayoutChanges {
     /// The highest round that this boot has used or heard of.
     last_round: u64,
     change: Option<Change>,
+    latency: Latency,
     /// What other operators have asked this node for in the meantime, in order.
     waiting: VecDeque<Ask>,
     /// The operation whose commit brings the newest layout to the disk, while it is not synced.
@@ -106,9 +104,16 @@ struct Change {
     /// Whether the proposal differs from the layout that this node had.
     is_new: bool,
     until: Time,
-    /// When the next step is due, whatever happens.
+    /// When a pause ends, or the chosen layout is sent again.
     at: Time,
     step: Step,
+}
+
+impl Change {
+    /// When the next step is due, whatever happens.
+    fn due(&self, latency: &Latency) -> Time {
+        self.until.min(if matches!(self.step, Step::Voting { .. }) { latency.phase_end() } else { self.at })
+    }
 }
 
 #[derive(Debug)]
@@ -237,9 +242,9 @@ impl LayoutChanges {
         voters.iter().filter(|to| **to != me).for_each(|to| {
             shared.outbox.send(Release::Now, *to, Message::Prepare { version, ballot });
         });
+        self.latency.begin_phase(ballot, own.op, now);
         if let Some(change) = &mut self.change {
             change.step = Step::Voting { proposer: Proposer::new(ballot, proposal, voters), own };
-            change.at = now.plus(ROUND_MS);
         }
     }
 
@@ -259,6 +264,7 @@ impl LayoutChanges {
             shared.outbox.observe(Event::MalformedMessage(from));
             return;
         }
+        self.latency.on_answer(ballot, shared.now());
         let Some(Change { step: Step::Voting { proposer, .. }, .. }) = &mut self.change else { return };
         let Some(layout) = proposer.promised(from, ballot, accepted) else { return };
         let own = match self.acceptor.accept(ballot, layout.clone()) {
@@ -269,9 +275,9 @@ impl LayoutChanges {
             // Somebody else was promised more in the meantime.
             Err(_) => None,
         };
-        if let Some(Change { step: Step::Voting { own: place, .. }, at, .. }) = &mut self.change {
-            *at = shared.now().plus(ROUND_MS);
+        if let Some(Change { step: Step::Voting { own: place, .. }, .. }) = &mut self.change {
             own.into_iter().for_each(|own| *place = own);
+            self.latency.begin_phase(ballot, place.op, shared.now());
         }
         for to in shared.other_members() {
             shared.outbox.send(Release::Now, to, Message::Accept { version, ballot, layout: layout.clone() });
@@ -289,6 +295,7 @@ impl LayoutChanges {
         if version != next_version(shared) {
             return Ok(None);
         }
+        self.latency.on_answer(ballot, shared.now());
         let Some(Change { step: Step::Voting { proposer, .. }, .. }) = &mut self.change else { return Ok(None) };
         let Some(chosen) = proposer.accepted(from, ballot) else { return Ok(None) };
         let chosen =
@@ -299,7 +306,8 @@ impl LayoutChanges {
     pub(crate) fn on_outvoted(&mut self, shared: &Shared, version: u64, ballot: Ballot, promised: Ballot) {
         self.last_round = self.last_round.max(promised.round);
         let is_ours = |proposer: &Proposer| proposer.ballot() == ballot;
-        let at = shared.now().plus(self.pause_ms(shared));
+        self.latency.on_answer(ballot, shared.now());
+        let at = shared.now().plus(self.latency.pause_ms(shared.mixed(self.last_round)));
         if version == next_version(shared)
             && let Some(change) = &mut self.change
             && matches!(&change.step, Step::Voting { proposer, .. } if is_ours(proposer))
@@ -308,13 +316,9 @@ impl LayoutChanges {
         }
     }
 
-    /// A random time that differs from node to node and from round to round.
-    fn pause_ms(&self, shared: &Shared) -> u64 {
-        PAUSE_MS.0 + shared.mixed(self.last_round) % PAUSE_MS.1
-    }
-
     /// The commit of `op` is on disk. It may have held this node's own answer, or a new layout.
     pub(crate) fn on_synced(&mut self, shared: &mut Shared, op: u64) {
+        self.latency.on_synced(op, shared.now());
         if self.adopting == Some(op) {
             self.adopting = None;
             self.layout_is_durable(shared);
@@ -340,7 +344,7 @@ impl LayoutChanges {
                 shared.outbox.push(Release::AfterSync, Effect::AdminReply { token, reply });
             }
         }
-        let Some(change) = self.change.as_ref().filter(|change| now >= change.at.min(change.until)) else {
+        let Some(change) = self.change.as_ref().filter(|change| now >= change.due(&self.latency)) else {
             return;
         };
         if now >= change.until {
@@ -358,7 +362,7 @@ impl LayoutChanges {
     pub(crate) fn wake(&self, shared: &Shared) -> Option<Time> {
         let Some(change) = &self.change else { return self.waiting.front().map(|_| shared.now()) };
         let is_synced = matches!(&change.step, Step::Voting { own, .. } if own.is_synced);
-        Some(if is_synced { shared.now() } else { change.at.min(change.until) })
+        Some(if is_synced { shared.now() } else { change.due(&self.latency) })
     }
 
     /// Counts this node's own answer once it is synced. Returns the layout if it is now chosen.

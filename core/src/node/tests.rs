@@ -170,7 +170,10 @@ impl Net {
 
     fn sync(&mut self, i: usize) {
         self.unsynced.remove(&i);
-        let commit = self.stores[i].last_commit();
+        self.sync_to(i, self.stores[i].last_commit());
+    }
+
+    fn sync_to(&mut self, i: usize, commit: CommitNo) {
         self.stores[i].sync_to(commit);
         let effects = self.nodes[i].synced(commit);
         let mut queue = VecDeque::new();

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Acceptor, Change, LayoutChanges, RECORD, SPREAD_MS, Step};
+use super::{Change, LayoutChanges, RECORD, SPREAD_MS, Step};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store};
@@ -25,7 +25,7 @@ use bytes::Bytes;
 impl LayoutChanges {
     /// The node adopts the layout `version` in the open batch, so the votes on it are over.
     pub(crate) fn begin_adoption(&mut self, store: &mut dyn Store, shared: &mut Shared, version: u64) {
-        self.acceptor = Acceptor::default();
+        (self.acceptor, self.latency) = Default::default();
         if version > 1 {
             store.delete(Space::Meta, Bytes::from_static(RECORD));
         }
@@ -40,7 +40,7 @@ impl LayoutChanges {
             self.layout_is_durable(shared);
         }
         if let Some(change) = &mut self.change {
-            change.step = Step::Spreading(BTreeSet::new());
+            (change.step, change.at) = (Step::Spreading(BTreeSet::new()), shared.now().plus(SPREAD_MS));
         }
     }
 

@@ -1,8 +1,11 @@
 //! Clusters with a leader, where a write stays unfinished because the leader is cut off.
 
+use std::collections::{BTreeSet, VecDeque};
+
 use super::{Net, envelope_of, put_of};
 use crate::base::config::{ClusterConfig, Mode};
 use crate::base::id::Incarnation;
+use crate::base::store::Store;
 use crate::shared::effect::{Failure, Input, Put, Reply};
 use crate::shared::message::{Envelope, Message};
 
@@ -92,4 +95,28 @@ fn a_node_that_is_alone_counts_no_member_whose_link_is_open_but_silent() {
     net.pass(100);
     let alone = Failure::QuorumNotReached { needed: 3, primaries: 1, fallbacks: 0, maybe_applied: false };
     assert_eq!(net.replies[&1], Err(alone));
+}
+
+#[test]
+fn a_leader_is_elected_although_each_sync_takes_longer_than_a_fast_round() {
+    for (count, sync_ms) in [3, 5].into_iter().flat_map(|count| [600, 800, 1_000].map(|ms| (count, ms))) {
+        let cluster =
+            ClusterConfig { replicas: count as u32, mode: Mode::Leader, partitions: 16, ..Default::default() };
+        let mut net = Net::new(count, ClusterConfig { replication_factor: count as u32, ..cluster });
+        net.pass(1_000);
+        net.cut(0);
+        net.unsynced.extend(1..count);
+        // When the commit that each node has made last is on its disk.
+        let mut syncs = VecDeque::new();
+        for _ in 0..1_500 {
+            net.pass(10);
+            syncs.extend((1..count).map(|node| (net.now.plus(sync_ms), node, net.stores[node].last_commit())));
+            while let Some((_, node, commit)) = syncs.pop_front_if(|(at, ..)| *at <= net.now) {
+                net.sync_to(node, commit);
+            }
+        }
+        let leaders: BTreeSet<_> =
+            net.nodes[1..].iter().map(|node| node.shared.leader().unwrap().incarnation).collect();
+        assert!(leaders.len() == 1 && !leaders.contains(&Incarnation(1)), "{count} nodes, {sync_ms} ms: {leaders:?}");
+    }
 }
