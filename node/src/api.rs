@@ -23,4 +23,5 @@ pub mod replies;
 pub mod request_budget;
 pub mod startup_gate;
 mod status;
+mod unread;
 pub mod web;

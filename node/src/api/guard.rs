@@ -15,7 +15,7 @@ use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 
 use super::health::is_health;
-use super::{replies, status};
+use super::{replies, status, unread};
 use crate::connections::ConnectInfo;
 use crate::security::{AuthContext, PortKind, Security};
 
@@ -79,7 +79,7 @@ where
         if self.port == PortKind::Peer || !is_health(path) {
             match self.admit(security, &request) {
                 Ok(pass) => drop(request.extensions_mut().insert(pass)),
-                Err(refusal) => return refuse(status::of_unread(refusal, &request)),
+                Err(refusal) => return Box::pin(async { Ok(unread::refuse(refusal, request).await) }),
             }
         } else if !path.ends_with("/Check") {
             let Ok(place) = Arc::clone(&self.watches).try_acquire_owned() else {

@@ -13,17 +13,19 @@ mod tests;
 
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use hyper::body::{Body as _, Frame};
+use tokio::sync::Notify;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 
-use super::{health, status};
+use super::{health, status, unread};
 use crate::fairness::UserName;
 use crate::security::AuthContext;
 use buffer_budget::{BufferBudget, Ticket};
@@ -35,10 +37,15 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// hyper cannot send `100 Continue` over HTTP/2. Curl and Go send their body after a second all the same, so only
 /// clients that wait longer than this are refused.
 const CONTINUE_TIMEOUT: Duration = Duration::from_millis(1_500);
+const CROWDED_OUT: &str = "too many requests are half sent to this port, and this one came slowest";
 /// gRPC puts a flag and a length before each message.
 pub(super) const PREFIX_BYTES: usize = 5;
 /// The methods whose callers send a stream of messages.
 pub(super) const STREAMS: [&str; 5] = ["Session", "Exchange", "Foreground", "Background", "ServerReflectionInfo"];
+
+/// Wakes the handler of a stream when a part of a message has come, which gRPC would not tell it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Trickle(pub(super) Arc<Notify>);
 
 /// The service of a port. It gets only whole messages.
 #[derive(Clone)]
@@ -101,7 +108,10 @@ impl<S: Service<http::Request<Body>>> Service<http::Request<Body>> for Bounded<S
         let message_bytes_max = if is_health { health::REQUEST_BYTES_MAX } else { self.message_bytes_max };
         let budget = self.budget.clone();
         let framing = if is_stream { Framing::Messages } else { Framing::OneMessage };
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        if is_stream {
+            head.extensions.insert(Trickle::default());
+        }
         let buffered = BufferedBody::new(body, budget, message_bytes_max, framing).of(&head);
         self.service.call(http::Request::from_parts(head, Body::new(buffered)))
     }
@@ -124,6 +134,9 @@ struct BufferedBody {
     framing: Framing,
     user: UserName,
     is_http2: bool,
+    /// Whether it is a unary write, which says only near its end whether it is a retry.
+    is_write: bool,
+    trickle: Option<Trickle>,
     has_begun: bool,
     /// The bytes that were not handed on yet. They begin with a message.
     part: BytesMut,
@@ -135,14 +148,29 @@ struct BufferedBody {
 impl BufferedBody {
     fn new(body: Body, budget: BufferBudget, message_bytes_max: usize, framing: Framing) -> BufferedBody {
         let (body, part) = (Some(body), BytesMut::new());
-        let (user, is_http2, has_begun, ticket, silence) = Default::default();
-        BufferedBody { body, budget, message_bytes_max, framing, user, is_http2, has_begun, part, ticket, silence }
+        let (user, is_http2, is_write, trickle, has_begun, ticket, silence) = Default::default();
+        BufferedBody {
+            body,
+            budget,
+            message_bytes_max,
+            framing,
+            user,
+            is_http2,
+            is_write,
+            trickle,
+            has_begun,
+            part,
+            ticket,
+            silence,
+        }
     }
 
     /// The same body, as that of the request with this head.
     fn of(mut self, head: &http::request::Parts) -> BufferedBody {
         self.user = head.extensions.get().map(AuthContext::user).unwrap_or_default();
         self.is_http2 = head.version == http::Version::HTTP_2;
+        self.is_write = unread::retry_field(head.uri.path()).is_some();
+        self.trickle = head.extensions.get().cloned();
         self
     }
 
@@ -150,7 +178,7 @@ impl BufferedBody {
     fn poll_whole(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         let waited = self.ticket.take();
         if let Some(ticket) = waited {
-            self.part = self.budget.leave(&self.user, ticket).ok_or_else(crowded_out)?;
+            self.part = self.budget.leave(&self.user, ticket).ok_or_else(|| self.dropped(CROWDED_OUT))?;
         }
         let had = self.part.len();
         while let Some(body) = &mut self.body {
@@ -227,13 +255,20 @@ impl BufferedBody {
         let silence = self.silence.get_or_insert_with(|| Box::pin(sleep_until(until)));
         if waited.is_none() || grown > 0 {
             silence.as_mut().reset(until);
+            self.trickle.iter().for_each(|trickle| trickle.0.notify_one());
         }
         if silence.as_mut().poll(cx).is_ready() {
             let seconds = SILENCE_MAX.as_secs();
-            return Poll::Ready(dropped(format!("the rest of the request did not come for {seconds} s")));
+            return Poll::Ready(self.dropped(&format!("the rest of the request did not come for {seconds} s")));
         }
         self.ticket = Some(self.budget.enter(&self.user, std::mem::take(&mut self.part), waited, grown, cx.waker()));
         Poll::Pending
+    }
+
+    /// Clients may send such a request again, as after any overload.
+    fn dropped(&self, why: &str) -> Status {
+        let refusal = status::overloaded(format!("{why}; it was dropped and had no effect"));
+        if self.is_write { unread::of_retry(&refusal) } else { refusal }
     }
 }
 
@@ -266,13 +301,4 @@ pub(super) fn length(bytes: &[u8]) -> Option<usize> {
 
 fn too_large() -> Status {
     Status::out_of_range("the body is too large")
-}
-
-fn crowded_out() -> Status {
-    dropped("too many requests are half sent to this port, and this one came slowest".to_owned())
-}
-
-/// Clients may send such a request again, as after any overload.
-fn dropped(why: String) -> Status {
-    status::overloaded(format!("{why}; it was dropped and had no effect"))
 }

@@ -17,7 +17,7 @@ use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::NamedService;
 
 use super::refusal::Refusal;
-use super::status::of_unread;
+use super::unread;
 
 /// For how long after the start calls wait for the service.
 const WAIT_MAX: Duration = Duration::from_secs(2);
@@ -79,7 +79,7 @@ where
         Box::pin(async move {
             match gate.service().await {
                 Ok(mut service) => service.call(request).await,
-                Err(refusal) => Ok(of_unread(Status::from(refusal), &request).into_http()),
+                Err(refusal) => Ok(unread::refuse(Status::from(refusal), request).await),
             }
         })
     }
@@ -110,8 +110,8 @@ mod tests {
         let early = from_status(&soon(client.get(wrong.clone())).await.unwrap_err(), true);
         assert_eq!((early.code, early.maybe_applied), (ErrorCode::NotReady, false));
         assert_eq!(Opening::in_error(&early.to_string()), Some(progress));
-        for (count, maybe_applied) in [("1", false), ("2", true)] {
-            let mut update = tonic::Request::new(UpdateRequest::default());
+        for (count, is_retry, maybe_applied) in [("1", false, false), ("2", false, true), ("1", true, true)] {
+            let mut update = tonic::Request::new(UpdateRequest { is_retry, ..UpdateRequest::default() });
             update.metadata_mut().insert("x-envoy-attempt-count", count.parse().unwrap());
             let refused = from_status(&soon(client.update(update)).await.unwrap_err(), true);
             assert_eq!((refused.code, refused.maybe_applied), (ErrorCode::NotReady, maybe_applied));

@@ -9,13 +9,11 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use driftkv_core::effect::Failure;
-use driftkv_proto::error::{from_status, to_status};
+use driftkv_proto::error::to_status;
 use driftkv_proto::v1::{self, ErrorCode};
 use tonic::Status;
-use tonic::codegen::http;
 use tonic_types::{ErrorDetails, StatusExt};
 
-use super::metadata::is_repeated;
 use super::refusal::Refusal;
 
 /// The domain of our reasons in ErrorInfo.
@@ -42,15 +40,6 @@ pub fn failed(failure: Failure) -> Status {
 /// The answer to a call that was refused for lack of capacity, and has had no effect.
 pub fn overloaded(message: String) -> Status {
     Refusal::overloaded(message).into()
-}
-
-/// `refusal` of a request that was not read. If a proxy has repeated a write, another node may have applied it.
-pub fn of_unread<B>(refusal: Status, request: &http::Request<B>) -> Status {
-    let is_write = matches!(request.uri().path().rsplit('/').next(), Some("Put" | "Delete" | "Update"));
-    if !is_write || !is_repeated(request.headers()) {
-        return refusal;
-    }
-    status(&v1::Error { maybe_applied: true, ..from_status(&refusal, true).into() }, None)
 }
 
 /// The answer for `error`. If a field of the request is wrong, `field` has its name and what is

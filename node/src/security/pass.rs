@@ -194,11 +194,16 @@ impl AuthContext {
 
     /// Judges a request for one key. The right to a bucket covers its values, maps and Redis keys.
     pub fn permit(&mut self, call: &str, mut request: Request) -> Result<Permitted, v1::Error> {
-        self.renew(call)?;
+        // An earlier attempt may have had the right.
+        let maybe_applied = request.is_retry();
+        let refusal = |error| v1::Error { maybe_applied, ..error };
+        self.renew(call).map_err(refusal)?;
         if let Some(checked) = &mut self.0 {
             match &request {
                 Request::Get(get) => checked.demand(call, Right::Read, Some(&get.key.bucket_name()))?,
-                Request::Put(put) => checked.demand(call, Right::Write, Some(&put.key.bucket_name()))?,
+                Request::Put(put) => {
+                    checked.demand(call, Right::Write, Some(&put.key.bucket_name())).map_err(refusal)?
+                }
             }
             if let (Request::Put(put), Some(Holder::User { user, .. })) = (&mut request, &checked.holder)
                 && (user.max_keys.or(user.max_bytes).is_some() || put.key.is_redis())

@@ -18,7 +18,7 @@ use super::changes::Counted;
 use super::oversize::Explained;
 use super::session::{Replies, Requests, Session};
 use crate::api::entry::KvApi;
-use crate::api::metadata::take_pass;
+use crate::api::metadata::{is_repeated, take_pass};
 use crate::api::regions::RegionApi;
 use crate::connections::ConnectInfo;
 
@@ -55,8 +55,9 @@ impl KvService {
     fn session(&self, mut request: http::Request<Body>) -> http::Response<Body> {
         let pass = take_pass(request.extensions_mut());
         let client = request.extensions().get::<ConnectInfo>().map(|connection| connection.client.clone());
+        let is_repeated = is_repeated(request.headers());
         let requests = Requests::new(request.into_body(), self.api.request_bytes_max());
-        let session = Session::new(requests, &self.api, pass, client);
+        let session = Session::new(requests, &self.api, pass, client, is_repeated);
         let mut response = http::Response::new(Body::new(Replies::new(session)));
         response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
         response

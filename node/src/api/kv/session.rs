@@ -15,6 +15,7 @@ mod frames;
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use driftkv_core::buckets::Buckets;
 use driftkv_core::config::ClusterConfig;
@@ -25,6 +26,7 @@ use driftkv_proto::v1::session_request::Request as Asked;
 use driftkv_proto::v1::{self, ErrorCode, SessionReply, SessionRequest};
 use prost::Message as _;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_stream::Stream;
 use tonic::Status;
 
@@ -47,6 +49,8 @@ pub const IN_FLIGHT_MAX: usize = 1_024;
 const REPLY_BYTES_MAX: usize = 32 << 20;
 /// The size that we assume for a reply before the first one.
 const REPLY_BYTES_FIRST: usize = 256 << 10;
+/// A proxy that repeats a session sends its old requests first. When all is read after this time, they are over.
+const REPLAY_MAX: Duration = Duration::from_secs(30);
 
 const CALL: &str = "Session";
 
@@ -76,11 +80,19 @@ pub struct Session {
     client: Option<Client>,
     /// Counts what the client sends while no requests are read.
     unread: Option<Unread>,
+    /// Set while writes count as retries, because a proxy may have sent them to another node before.
+    replay_until: Option<Instant>,
 }
 
 impl Session {
     /// A session that hands its requests to the engine behind `api`.
-    pub fn new(requests: Requests, api: &KvApi, pass: AuthContext, client: Option<Client>) -> Session {
+    pub fn new(
+        requests: Requests,
+        api: &KvApi,
+        pass: AuthContext,
+        client: Option<Client>,
+        is_repeated: bool,
+    ) -> Session {
         let KvApi { handle, cluster, buckets, .. } = api.clone();
         let (to, outcomes) = mpsc::channel(IN_FLIGHT_MAX);
         let mut serving = handle.serving();
@@ -100,6 +112,7 @@ impl Session {
             rights,
             client,
             unread: None,
+            replay_until: is_repeated.then(|| Instant::now() + REPLAY_MAX),
         }
     }
 
@@ -129,7 +142,10 @@ impl Session {
             && let Some(requests) = &mut self.requests
         {
             match Pin::new(requests).poll_next(cx) {
-                Poll::Pending => return Poll::Pending,
+                Poll::Pending => {
+                    self.replay_until.take_if(|until| *until <= Instant::now());
+                    return Poll::Pending;
+                }
                 Poll::Ready(Some(Ok(request))) => {
                     if let Some(reply) = self.ask(request) {
                         return Poll::Ready(reply);
@@ -156,9 +172,14 @@ impl Session {
             _ => 0,
         };
         let regions = match &mut request {
-            Some(Asked::Put(put)) => std::mem::take(&mut put.wait_for),
-            Some(Asked::Delete(delete)) => std::mem::take(&mut delete.wait_for),
-            Some(Asked::Update(update)) => std::mem::take(&mut update.wait_for),
+            Some(
+                Asked::Put(v1::PutRequest { request_id, is_retry, wait_for, .. })
+                | Asked::Delete(v1::DeleteRequest { request_id, is_retry, wait_for, .. })
+                | Asked::Update(v1::UpdateRequest { request_id, is_retry, wait_for, .. }),
+            ) => {
+                *is_retry |= self.replay_until.is_some() && !request_id.is_empty();
+                std::mem::take(wait_for)
+            }
             _ => Vec::new(),
         };
         let request = match client::session(request) {

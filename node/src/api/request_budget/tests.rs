@@ -143,3 +143,16 @@ fn the_streams_are_those_of_the_contracts() {
     let streams = methods.filter(|method| method.client_streaming()).map(|method| method.name().to_owned());
     assert_eq!(streams.collect::<BTreeSet<_>>(), STREAMS.map(str::to_owned).into());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_is_dropped_half_read_may_be_a_retry() {
+    for (method, maybe_applied) in [("Put", true), ("Get", false)] {
+        let (head, ()) = http::Request::post(format!("/driftkv.v1.Kv/{method}")).body(()).unwrap().into_parts();
+        let Call { client, body } = Call::new(&BufferBudget::new(MIB), false);
+        let mut call = Call { client, body: body.of(&head) };
+        call.send(&message(100)[..50]).unwrap();
+        advance(SILENCE_MAX + Duration::from_secs(1)).await;
+        let refusal = from_status(&call.send(&[]).unwrap_err(), true);
+        assert_eq!((refusal.code, refusal.maybe_applied), (ErrorCode::Overloaded, maybe_applied), "{method}");
+    }
+}

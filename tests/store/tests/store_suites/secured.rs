@@ -8,6 +8,7 @@ mod folders;
 mod matrix;
 mod quotas;
 mod redis;
+mod retries;
 mod routes;
 mod watches;
 

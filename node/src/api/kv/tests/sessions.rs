@@ -17,7 +17,7 @@ use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 use super::super::session::IN_FLIGHT_MAX;
-use super::{asked, got, start, start_raw, stored};
+use super::{asked, asked_put, got, start, start_raw, stored};
 use crate::api::loopback::soon;
 use crate::driver::{Inbox, Outcome, ReplyTo};
 
@@ -299,4 +299,18 @@ async fn refusals_of_the_engine_are_answered_and_give_their_place_back() {
         assert_eq!((error.code(), error.maybe_applied), (ErrorCode::ShuttingDown, false));
     }
     soon(sender).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_writes_of_a_session_that_a_proxy_repeats_are_retries() {
+    let (mut kv, mut inbox) = start_raw().await;
+    for (count, id_bytes, is_retry) in [("1", 16, false), ("2", 16, true), ("2", 0, false)] {
+        let request_id = Bytes::from(vec![7; id_bytes]);
+        let update = v1::UpdateRequest { key: "k".into(), clear: true, request_id, ..Default::default() };
+        let sent = SessionRequest { request: Some(Wire::Update(update)), ..Default::default() };
+        let mut request = tonic::Request::new(tokio_stream::once(sent));
+        request.metadata_mut().insert("x-envoy-attempt-count", count.parse().unwrap());
+        let _replies = soon(kv.session(request)).await.unwrap();
+        assert_eq!(asked_put(&mut inbox).await.0.is_retry, is_retry, "{count} {id_bytes}");
+    }
 }
