@@ -100,6 +100,7 @@ impl Regions {
     pub(crate) fn on_input(&mut self, store: &dyn Store, shared: &mut Shared, reaping: &Reaping, input: RegionInput) {
         match input {
             RegionInput::Call { token, caller, call } => self.on_call(shared, reaping, token, &caller, call),
+            RegionInput::Calling { caller, from } => self.greetings.note_call(shared, &caller, from),
             RegionInput::Reply { region, reply } if shared.not_ready().is_none() => {
                 self.on_reply(store, shared, &region, reply)
             }

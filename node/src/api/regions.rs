@@ -6,9 +6,12 @@
 //! Not here: which regions and buckets are heard, which core decides.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
+use driftkv_core::effect::RegionInput;
+use driftkv_core::id::RegionId;
 use driftkv_core::message::{RegionAnswer, RegionCall, RegionReply};
 use driftkv_core::regions::check_name;
 use driftkv_proto::peer::REGION_METADATA;
@@ -22,6 +25,7 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::metadata::take_pass;
+use super::request_budget::Trickle;
 use super::status;
 use crate::driver::{Handle, Job};
 use crate::regions::{Caller, Network, frames};
@@ -33,6 +37,8 @@ const STREAMS_MAX: usize = 1_024;
 const CALLS_MAX: usize = 256;
 /// How large those of all streams may be. A larger one counts as this much.
 const BYTES_MAX: usize = 32 << 20;
+/// How often core hears that a call is still arriving.
+const TRICKLE_INTERVAL: Duration = Duration::from_secs(1);
 
 type Replies = mpsc::Sender<(Instant, RegionReply)>;
 
@@ -57,13 +63,16 @@ impl RegionApi {
         &self,
         region: &str,
         pass: AuthContext,
-        mut calls: Streaming<RegionFrame>,
+        request: Request<Streaming<RegionFrame>>,
         replies: Replies,
         is_linked: &AtomicBool,
     ) -> Result<(), Status> {
+        let (trickle, from) = (request.extensions().get().cloned().unwrap_or_default(), OnceLock::new());
+        let mut calls = request.into_inner();
         let ((arrivals, mut arrived), mut serving) = (mpsc::channel(CALLS_MAX), self.handle.serving());
         let read = async {
             while let Some(call) = self.read(&mut calls, is_linked).await? {
+                from.get_or_init(|| call.0.from);
                 if let Some(at) = self.network.arrival(region) {
                     drop(arrivals.send((at, call)).await);
                 }
@@ -81,8 +90,20 @@ impl RegionApi {
         tokio::select! {
             ended = read => ended,
             () = hand_over => Ok(()),
+            () = self.report_trickle(trickle, region, &from) => Ok(()),
             refusal = revocation(pass, region) => Err(refusal),
             () = async { while serving.changed().await.is_ok() {} } => Err(Status::unavailable("the node that answers has stopped")),
+        }
+    }
+
+    /// On a slow link, a large call holds up all others. Its region must not look lost meanwhile. This never ends.
+    async fn report_trickle(&self, Trickle(parts): Trickle, region: &str, from: &OnceLock<RegionId>) {
+        loop {
+            parts.notified().await;
+            if let Some(from) = from.get().copied().filter(|_| self.network.arrival(region).is_some()) {
+                self.handle.send(Job::Region(Box::new(RegionInput::Calling { caller: region.to_owned(), from }))).await;
+            }
+            tokio::time::sleep(TRICKLE_INTERVAL).await;
         }
     }
 
@@ -121,7 +142,7 @@ impl Regions for RegionApi {
         let was_greeted = Arc::clone(&is_linked);
         let served = tokio::spawn(async move {
             let _place = place;
-            api.serve(&region, pass, request.into_inner(), replies, &is_linked).await
+            api.serve(&region, pass, request, replies, &is_linked).await
         });
         let encode = move |reply: RegionReply| {
             if let RegionAnswer::Greeting(greeting) = &reply.answer {

@@ -1751,6 +1751,9 @@ pub struct RegionProgress {
     /// it has accepted that region, and has declared a bucket with it that is not linked yet
     #[prost(bool, tag = "9")]
     pub is_linking: bool,
+    /// all that clients have written to this node has arrived, so its pending keys are from others
+    #[prost(bool, tag = "10")]
+    pub is_relaying: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RegionGreeting {
@@ -3940,7 +3943,7 @@ pub struct RegionStatus {
     /// keys are on their way, or just were; on a slow link they hold up all answers
     #[prost(bool, tag = "16")]
     pub is_crossing: bool,
-    /// since its last call of any kind to this node, if that was in the last seconds
+    /// since it last sent this node a call or a part of one, if that was in the last seconds
     #[prost(uint64, optional, tag = "17")]
     pub called_ms: ::core::option::Option<u64>,
 }

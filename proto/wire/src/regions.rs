@@ -203,8 +203,18 @@ fn note_from_wire(m: v1::RegionNote) -> Result<Note, Malformed> {
 }
 
 fn progress_to_wire(progress: Progress) -> v1::RegionProgress {
-    let Progress { node, members, keys_pending, partitions_syncing, is_filling, lag_ms, oldest_ms, hints, is_linking } =
-        progress;
+    let Progress {
+        node,
+        members,
+        keys_pending,
+        partitions_syncing,
+        is_filling,
+        lag_ms,
+        oldest_ms,
+        hints,
+        is_linking,
+        is_relaying,
+    } = progress;
     v1::RegionProgress {
         node,
         members,
@@ -215,6 +225,7 @@ fn progress_to_wire(progress: Progress) -> v1::RegionProgress {
         oldest_ms,
         hints,
         is_linking,
+        is_relaying,
     }
 }
 
@@ -229,8 +240,20 @@ fn progress_from_wire(m: v1::RegionProgress) -> Progress {
         oldest_ms,
         hints,
         is_linking,
+        is_relaying,
     } = m;
-    Progress { node, members, keys_pending, partitions_syncing, is_filling, lag_ms, oldest_ms, hints, is_linking }
+    Progress {
+        node,
+        members,
+        keys_pending,
+        partitions_syncing,
+        is_filling,
+        lag_ms,
+        oldest_ms,
+        hints,
+        is_linking,
+        is_relaying,
+    }
 }
 
 fn greeting_to_wire(greeting: Greeting) -> v1::RegionGreeting {

@@ -74,9 +74,8 @@ async fn drain(name: &str, limit: Option<Duration>, endpoints: &Endpoints) -> Re
         })
     };
     let advice = format!(
-        "{UNCHANGED} Stop the clients of {name}, pause writes in any third region, and have all nodes run. Repeat \
-         this only when `{}` shows that {name} answers, because a silent region goes in 5 s, without its unsent \
-         writes. --accept-loss does not wait.",
+        "{UNCHANGED} Stop the clients of {name}, and have all nodes run. Repeat this only when `{}` shows that \
+         {name} answers, because a silent region goes in 5 s, without its unsent writes. --accept-loss does not wait.",
         program::command("region status")
     );
     follow(endpoints, limit, step).await.map_err(|failure| failure.and_hint(&advice))

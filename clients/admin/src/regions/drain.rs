@@ -47,6 +47,8 @@ pub enum Obstacle {
     Unreported { reported: usize },
     #[error("its node {node} has {keys} pending keys, {partitions} partitions in a full sync and {hints} hints")]
     Receiving { node: String, keys: u64, partitions: u32, hints: u64 },
+    #[error("its node {node} has yet to pass on {keys} keys that came from elsewhere")]
+    Relaying { node: String, keys: u64 },
 }
 
 /// Whether a region may be given up now.
@@ -258,18 +260,26 @@ fn all_younger(backlogs: &[MemberBacklog<'_>], age: Duration) -> Result<(), Obst
     Err(Obstacle::Sending { node: member.name.clone(), keys, partitions })
 }
 
-/// Only reports that are younger than `age` count.
+/// Only reports that are younger than `age` count. While a third region writes, there are always keys to pass on. That
+/// region sends the new ones here itself, so only those that are older than `age` are waited for.
 fn theirs_empty(members: &[&StatusReply], region: &str, age: Duration) -> Result<(), Obstacle> {
-    let fresh = reports(members, region).into_iter().filter(|(_, age_ms)| Duration::from_millis(*age_ms) < age);
-    let fresh: Vec<&RegionProgress> = fresh.map(|(progress, _)| progress).collect();
-    if let Some(busy) = fresh.iter().find(|progress| !is_empty(progress) || progress.hints > 0) {
+    let is_young = |age_ms: u64| Duration::from_millis(age_ms) < age;
+    let mut fresh = reports(members, region);
+    fresh.retain(|(_, age_ms)| is_young(*age_ms));
+    let has_own = |it: &RegionProgress| it.partitions_syncing > 0 || (it.keys_pending > 0 && !it.is_relaying);
+    if let Some((busy, _)) = fresh.iter().find(|(progress, _)| has_own(progress) || progress.hints > 0) {
         let (keys, partitions, hints) = (busy.keys_pending, busy.partitions_syncing, busy.hints);
         return Err(Obstacle::Receiving { node: busy.node.clone(), keys, partitions, hints });
     }
-    if fresh.iter().any(|progress| progress.is_linking) {
+    if fresh.iter().any(|(progress, _)| progress.is_linking) {
         return Err(Obstacle::Linking);
     }
-    let is_complete = !fresh.is_empty() && fresh.iter().all(|progress| progress.members as usize <= fresh.len());
+    if let Some((late, _)) =
+        fresh.iter().find(|(it, age_ms)| !is_empty(it) && !is_young(age_ms.saturating_add(it.oldest_ms)))
+    {
+        return Err(Obstacle::Relaying { node: late.node.clone(), keys: late.keys_pending });
+    }
+    let is_complete = !fresh.is_empty() && fresh.iter().all(|(progress, _)| progress.members as usize <= fresh.len());
     if is_complete { Ok(()) } else { Err(Obstacle::Unreported { reported: fresh.len() }) }
 }
 

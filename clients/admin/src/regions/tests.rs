@@ -214,6 +214,18 @@ fn a_region_that_answers_is_given_up_only_when_both_backlogs_have_drained() {
 }
 
 #[test]
+fn of_the_keys_that_a_region_passes_on_only_the_old_ones_are_waited_for() {
+    let pending = |is_relaying, oldest_ms| {
+        members(|_, us| {
+            (theirs(us).keys_pending, theirs(us).is_relaying, theirs(us).oldest_ms) = (5, is_relaying, oldest_ms)
+        })
+    };
+    assert_eq!(give_up(&pending(true, 1_000), 8_000), GiveUp::Drained);
+    assert!(matches!(give_up(&pending(false, 1_000), 8_000), GiveUp::Wait(Obstacle::Receiving { .. })));
+    assert!(matches!(give_up(&pending(true, 9_000), 8_000), GiveUp::Wait(Obstacle::Relaying { .. })));
+}
+
+#[test]
 fn a_silent_or_refused_region_is_given_up_after_five_seconds_but_not_by_members_that_have_just_started() {
     assert!(matches!(give_up(&refused(), 0), GiveUp::Wait(_)));
     assert_eq!(give_up(&refused(), 5_000), GiveUp::AtOnce);

@@ -44,6 +44,8 @@ pub(super) struct Partner {
     pub(super) checks: Checks,
     /// The item hashes that the region has lately confirmed to this node. They answer most checks without the index.
     pub(super) confirmed: Recent<u64>,
+    /// When this node has last coordinated a write for it, by the clock of the backlog. Any key of an earlier boot may be one.
+    written_at: Time,
 }
 
 /// The node that sends the keys of a partition, or `None` if this one does not read it.
@@ -71,6 +73,7 @@ pub(super) fn follow_layout(
             id,
             keys_max,
             confirmed: Recent::new(shared.mixed(id.0)),
+            written_at: clock(shared),
             ..Partner::default()
         });
         partners
@@ -105,6 +108,9 @@ impl Partner {
             return self.backlog.change(id, |pending| pending.may_differ = true);
         };
         let (is_own, is_fresh) = (sender == shared.me(), matches!(cause, Cause::Client | Cause::Replicated));
+        if cause == Cause::Client {
+            self.written_at = clock(shared);
+        }
         if let Some(pending) = self.backlog.get(id) {
             self.backlog.change(id, |pending| pending.may_differ = true);
             if is_own && is_fresh && pending.form == Form::Hash {
@@ -181,13 +187,15 @@ impl Partner {
     pub(super) fn progress(&self, shared: &Shared) -> Progress {
         let age_ms = |since: Option<Time>| since.map_or(0, |since| since.until(clock(shared)));
         let ((syncing, synced_since), lag_ms) = (self.syncs.pending(), age_ms(self.backlog.oldest(true)));
+        let oldest_ms = lag_ms.max(age_ms(self.backlog.oldest(false))).max(age_ms(synced_since));
         Progress {
             keys_pending: self.backlog.len() as u64,
             partitions_syncing: syncing as u32,
             is_filling: self.is_filling(),
             is_linking: shared.regions().is_some_and(|regions| regions.is_linking(&self.name)),
             lag_ms,
-            oldest_ms: lag_ms.max(age_ms(self.backlog.oldest(false))).max(age_ms(synced_since)),
+            oldest_ms,
+            is_relaying: oldest_ms < age_ms(Some(self.written_at)),
             ..Progress::default()
         }
     }

@@ -1,6 +1,6 @@
 //! The inputs and effects by which a node talks to other regions, and what it reports about them.
 
-use crate::base::id::{ClusterId, Incarnation, Key};
+use crate::base::id::{ClusterId, Incarnation, Key, RegionId};
 use crate::shared::message::{Progress, RegionCall, RegionReply};
 
 /// Something that has come from another region.
@@ -9,6 +9,8 @@ use crate::shared::message::{Progress, RegionCall, RegionReply};
 pub enum RegionInput {
     /// The region `caller` asks something. The driver has checked its right to that name. The reply carries `token`.
     Call { token: u64, caller: String, call: RegionCall },
+    /// A part of a call has come, on a stream whose earlier calls were from `from`.
+    Calling { caller: String, from: RegionId },
     /// The cluster at the address of `region` has answered.
     Reply { region: String, reply: RegionReply },
     /// The stream to `region` is gone or did not open. No earlier call will be answered. `why` is empty if
@@ -55,7 +57,7 @@ pub struct RegionStatus {
     pub clock_ms: u64,
     /// Whether keys are on their way, or just were. On a slow link they hold up all answers.
     pub is_crossing: bool,
-    /// The time since its last call of any kind, if that was lately.
+    /// The time since it last sent a call or a part of one, if that was lately.
     pub called_ms: Option<u64>,
 }
 

@@ -129,6 +129,8 @@ pub struct Progress {
     pub hints: u64,
     /// Whether it has accepted that region, and has declared a bucket with it that is not linked yet.
     pub is_linking: bool,
+    /// Whether all that clients have written to it has arrived, so that its pending keys come from elsewhere.
+    pub is_relaying: bool,
 }
 
 /// All members of a region hold no older state of a key than this one, and have ended their per-actor counts in it.

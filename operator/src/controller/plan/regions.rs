@@ -118,8 +118,7 @@ fn giving_up(region: &Region, verdict: &GiveUp) -> String {
                 .to_owned()
         }
         GiveUp::Wait(_) => {
-            let quiet = "Its clients must have left, any third region must pause its writes";
-            format!("{quiet}, and all its nodes must run and reach this region. {WAY_OUT}")
+            format!("Its clients must have left, and all its nodes must run and reach this region. {WAY_OUT}")
         }
     };
     format!("{start} when both backlogs have drained. {why}")

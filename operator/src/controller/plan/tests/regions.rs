@@ -175,7 +175,6 @@ fn a_region_that_answers_keeps_its_address_and_goes_when_both_backlogs_have_drai
     for second in [0, 10] {
         let plan = pass(&mut world, &drains, second);
         assert!(ordered(&plan).is_none() && message(&plan, SHARED).contains("when both backlogs have drained"));
-        assert!(message(&plan, SHARED).contains("third region"), "its writes count in the backlog that is relayed");
     }
     backlog(&mut world, 0, 0);
     world.node(1).regions[0].receiving[0].progress.as_mut().unwrap().keys_pending = 1;

@@ -1,10 +1,14 @@
 //! Follows `docs/regions-lost.md`. The commands are read from that page.
 
-use std::fs;
+use std::io::{self, Read};
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
+use std::{fs, thread};
 
 use driftkv_harness::command::{Outcome, Up, copy, driftkv, free_base_port, wait_for};
 
-use super::{address, at, cluster, cluster_id, cut, get, linked, put, restart_with, say, sharing, wait_until};
+use super::{address, at, cluster, cluster_id, cut, get, linked, put, restart_with, say, sharing};
+use super::{wait_for_region, wait_until};
 
 const PAGE: &str = include_str!("../../../../../docs/regions-lost.md");
 
@@ -140,22 +144,25 @@ fn a_live_cluster_moves_elsewhere_and_loses_nothing() {
     assert_eq!(say(&new, "counter get -b carts hits").ended(0).text(), "5\n");
 }
 
-#[test]
-fn one_of_three_regions_is_given_up_in_both_others_and_its_successor_joins_them() {
+/// A new region `asia` that shares the bucket of both others.
+fn join(eu: &Up, us: &Up) -> Up {
     let add = |(own, up): (&str, &Up), (name, other): (&str, &Up)| {
         say(up, &format!("region add {name} {} --as {own} -b carts", address(other))).ended(0);
     };
-    let (eu, us) = linked(1);
-    let join = |asia: &Up| {
-        // The newcomer names both others before either of them names it.
-        [("eu", &eu), ("us", &us)].into_iter().for_each(|known| add(("asia", asia), known));
-        [("eu", &eu), ("us", &us)].into_iter().for_each(|known| add(known, ("asia", asia)));
-        for (up, other) in [(&eu, "asia"), (&us, "asia"), (asia, "eu"), (asia, "us")] {
-            say(up, &format!("region wait {other}")).ended(0);
-        }
-    };
     let asia = cluster(1, "");
-    join(&asia);
+    // The newcomer names both others before either of them names it.
+    [("eu", eu), ("us", us)].into_iter().for_each(|known| add(("asia", &asia), known));
+    [("eu", eu), ("us", us)].into_iter().for_each(|known| add(known, ("asia", &asia)));
+    for (up, other) in [(eu, "asia"), (us, "asia"), (&asia, "eu"), (&asia, "us")] {
+        say(up, &format!("region wait {other}")).ended(0);
+    }
+    asia
+}
+
+#[test]
+fn one_of_three_regions_is_given_up_in_both_others_and_its_successor_joins_them() {
+    let (eu, us) = linked(1);
+    let asia = join(&eu, &us);
     put(&asia, "ada", "tea", Some("eu,us"));
     let id = cluster_id(&asia);
     drop(asia);
@@ -164,7 +171,54 @@ fn one_of_three_regions_is_given_up_in_both_others_and_its_successor_joins_them(
         follow(&[format!("region remove asia --cluster-id {id} --endpoint {}", address(up))]);
     }
     put(&us, "bob", "milk", Some("eu"));
-    let asia = cluster(1, "");
-    join(&asia);
+    let asia = join(&eu, &us);
     assert_eq!([get(&asia, "ada"), get(&asia, "bob")], ["tea", "milk"].map(|value| Some(value.to_owned())));
+}
+
+#[test]
+fn a_region_drains_while_a_third_one_writes() {
+    let (eu, us) = linked(1);
+    let (asia, id, home) = (join(&eu, &us), cluster_id(&us), address(&eu));
+    put(&us, "ada", "tea", None);
+    let remove = [format!("region remove us --cluster-id {id} --timeout 50s --endpoint {home}")];
+    thread::scope(|scope| {
+        let removal = scope.spawn(|| follow(&remove).shows(&["both backlogs had drained"]));
+        (0..).take_while(|_| !removal.is_finished()).for_each(|key| put(&asia, &format!("key{key}"), "new", None));
+    });
+    assert_eq!(get(&eu, "ada").as_deref(), Some("tea"));
+}
+
+/// Relays the connections to `to` at 80 kB a second. Returns its address.
+fn slow_link(to: String) -> String {
+    let listener = TcpListener::bind(("127.0.0.1", free_base_port())).unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let relay = |mut from: TcpStream, mut to: TcpStream| {
+        while io::copy(&mut (&mut from).take(1_600), &mut to).is_ok_and(|bytes| bytes > 0) {
+            thread::sleep(Duration::from_millis(20));
+        }
+    };
+    thread::spawn(move || {
+        for caller in listener.incoming().map_while(Result::ok) {
+            let Ok(node) = TcpStream::connect(&to) else { return };
+            let back = (node.try_clone().unwrap(), caller.try_clone().unwrap());
+            thread::spawn(move || relay(caller, node));
+            thread::spawn(move || relay(back.0, back.1));
+        }
+    });
+    address
+}
+
+#[test]
+fn a_region_that_cannot_be_called_is_not_lost_while_its_one_call_is_on_its_way() {
+    let (eu, us) = linked(1);
+    say(&us, &format!("region add eu {}", slow_link(address(&eu)))).ended(0);
+    say(&eu, &format!("region add us 127.0.0.1:{}", free_base_port())).ended(0);
+    put(&us, "small", "first", Some("eu"));
+    us.driftkv_reading(&["put", "-b", "carts", "large", "-", "--timeout", "50s"], &[b'x'; 1_000_000]).ended(0);
+    // The reports of `us` wait behind that value.
+    wait_for_region(&eu, "no report", |region| region["state"] == "unreachable" && region["receiving"].is_null());
+    say(&eu, &format!("region remove us --cluster-id {}", cluster_id(&us)))
+        .ended(0)
+        .shows(&["its backlog had drained"]);
+    assert_eq!(get(&eu, "large").map(|value| value.len()), Some(1_000_000));
 }
