@@ -81,6 +81,10 @@ impl Entry {
         self.dots.first().map_or(self.top, |(first, _)| first.saturating_sub(1))
     }
 
+    fn counters(&self) -> impl Iterator<Item = u64> {
+        self.dots.iter().map(|(counter, _)| *counter)
+    }
+
     fn shows(&self, counter: u64) -> bool {
         self.dots.binary_search_by_key(&counter, |(n, _)| *n).is_ok()
     }
@@ -91,6 +95,9 @@ impl Entry {
 
     /// Returns whether anything was new.
     fn merge(&mut self, other: &Entry) -> bool {
+        if self == other {
+            return false;
+        }
         let is_new = |dot: &&(u64, Payload)| !self.covers(dot.0) && self.dots.binary_search(dot).is_err();
         let new: Vec<(u64, Payload)> = other.dots.iter().filter(is_new).cloned().collect();
         let (count, top) = (self.dots.len(), self.top);
@@ -163,6 +170,23 @@ impl State {
             self.retain(|_, p| p.item().is_none_or(|item| p.time().is_none() || names.insert(item.name.clone())));
         }
         is_changed
+    }
+
+    /// The events of both states that their merge covers, those of this one first.
+    pub(crate) fn covered_by_merge(&self, other: &State) -> Vec<(Dot, Payload)> {
+        let mut covered = Vec::new();
+        for (one, rival) in [(self, other), (other, self)] {
+            for (actor, entry) in &one.actors {
+                let Some(theirs) = rival.actors.get(actor).filter(|theirs| !theirs.counters().eq(entry.counters()))
+                else {
+                    continue;
+                };
+                let gone = entry.dots.iter().filter(|(counter, _)| theirs.covers(*counter));
+                covered
+                    .extend(gone.map(|(counter, payload)| (Dot { actor: *actor, counter: *counter }, payload.clone())));
+            }
+        }
+        covered
     }
 
     /// Drops what `context` covers and remembers that it was covered.
@@ -293,8 +317,9 @@ impl State {
         for _ in 0..r.count(32)? {
             let (actor, bound) = (read_actor(&mut r)?, r.u64()?);
             let allowed = if version == PLAIN_VERSION { (bound, u64::MAX) } else { (0, bound) };
-            let mut entry = Entry { top: bound, dots: Vec::new() };
-            for _ in 0..r.count(25)? {
+            let count = r.count(25)?;
+            let mut entry = Entry { top: bound, dots: Vec::with_capacity(count) };
+            for _ in 0..count {
                 let (counter, payload) = (r.u64()?, Payload::read(&mut r)?);
                 if counter <= allowed.0 || counter > allowed.1 {
                     return Err(Malformed("a dot at or below its floor, or above its top"));

@@ -41,13 +41,13 @@ use crate::base::settings::Settings;
 use crate::base::store::{Entry, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
-use crate::data::causality::{Actor, State};
+use crate::data::causality::{Actor, Outline, State};
 use crate::data::map::{self, ProvisionalClock};
 use crate::data::part::start_of;
-use crate::data::record::{Encoded, Record};
+use crate::data::record::{Encoded, Record, Stored};
 use crate::data::redis;
 use crate::serve::admission::DiskAdmission;
-use crate::serve::replica::{Cause, Observer, Replica, Written, load, stored};
+use crate::serve::replica::{Cause, Observer, Replica, Written, stored};
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
@@ -270,10 +270,13 @@ impl Reaping {
     /// Settles the map that this node stores, with the dedup records that it has by now. Returns
     /// whether that changed it.
     fn settle_stored(&mut self, replica: &mut Replica, key: &Key) -> Result<bool, StoreError> {
-        let Ok(mut local) = load(replica.store, key)? else { return Ok(false) };
-        let is_changed = !planted(Bug::GrantWithoutSettling) && replica.settle(key, &mut local.record.state)?;
+        // Decoding a large map would take much of its pause.
+        let may_settle = |stored: &Stored| Outline::of(&stored.state).is_none_or(|outline| outline.has_provisionals());
+        let Some(stored) = stored(replica.store, key)?.ok().flatten().filter(may_settle) else { return Ok(false) };
+        let (hash, mut record) = (stored.hash, stored.record()?);
+        let is_changed = !planted(Bug::GrantWithoutSettling) && replica.settle(key, &mut record.state)?;
         if is_changed {
-            self.save(replica, key, local.hash, &local.record);
+            self.save(replica, key, hash, &record);
         }
         Ok(is_changed)
     }

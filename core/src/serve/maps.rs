@@ -85,10 +85,9 @@ pub(super) fn merge_read(
     if role == Role::Primary {
         return replica.merge_data(key, local, seen);
     }
-    let before = local.record.state.payloads();
+    let covered = local.record.state.covered_by_merge(seen);
     local.record.state.merge(seen);
-    let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
-    replica.covered.remember(replica.store, key, before, &local.record.state);
+    replica.covered.remember(replica.store, key, covered.iter().map(|(dot, put)| (*dot, put)), &local.record.state);
     replica.settle(key, &mut local.record.state)?;
     Ok(local)
 }

@@ -1,10 +1,11 @@
 //! Counts what an encoded state holds, without decoding it. Every record that is written goes through here, so
-//! values are passed over, and only the names of per-actor counts take memory.
+//! values are passed over, and only per-actor counts take memory.
 //!
 //! Invariant: a state that is not [worth a look](Outline::may_need_reaping) shows a value or an entry for ever, and is
 //! never reapable, with or without a leader.
 
 use bytes::Buf;
+use twox_hash::XxHash3_64;
 
 use super::payload::{HAS_EXPIRING_VALUE, HAS_VALUE, IS_ITEM, IS_TIMED};
 use crate::data::map;
@@ -16,7 +17,7 @@ const SUM_BYTES: usize = ACTOR_BYTES + 24;
 
 /// The writers of a state, and its dots by their kind.
 #[derive(Debug, Default)]
-pub(crate) struct Outline<'a> {
+pub(crate) struct Outline {
     writers: usize,
     writers_without_dots: usize,
     dots: usize,
@@ -24,15 +25,17 @@ pub(crate) struct Outline<'a> {
     values: usize,
     expiring: usize,
     fields: usize,
+    provisionals: usize,
     receipts: usize,
     wholes: usize,
     expiry_entries: usize,
-    actor_counts: Vec<&'a [u8]>,
+    /// The hashes of their names, which sort faster.
+    actor_counts: Vec<u64>,
 }
 
-impl<'a> Outline<'a> {
+impl Outline {
     /// Reads the canonical encoding of a state; `None` if it is empty or malformed.
-    pub(crate) fn of(mut bytes: &'a [u8]) -> Option<Outline<'a>> {
+    pub(crate) fn of(mut bytes: &[u8]) -> Option<Outline> {
         let bytes = &mut bytes;
         bytes.split_off(..1)?;
         let mut outline = Outline { writers: bytes.try_get_u32().ok()? as usize, ..Outline::default() };
@@ -48,6 +51,10 @@ impl<'a> Outline<'a> {
     /// Whether it has a value, even an expired one.
     pub(crate) fn has_value(&self) -> bool {
         self.values > 0
+    }
+
+    pub(crate) fn has_provisionals(&self) -> bool {
+        self.provisionals > 0
     }
 
     /// Whether reaping may find something to drop, now or when a value has expired.
@@ -71,7 +78,7 @@ impl<'a> Outline<'a> {
         map::is_wasteful(garbage, useful, GARBAGE_MARKED)
     }
 
-    fn count_dot(&mut self, bytes: &mut &'a [u8]) -> Option<()> {
+    fn count_dot(&mut self, bytes: &mut &[u8]) -> Option<()> {
         // The counter and the request id come first.
         bytes.split_off(..8 + 16)?;
         let bits = bytes.try_get_u8().ok()?;
@@ -91,13 +98,14 @@ impl<'a> Outline<'a> {
     }
 
     /// The numbers of the parts are those that `Item::write` gives them.
-    fn count_item(&mut self, bytes: &mut &'a [u8]) -> Option<()> {
+    fn count_item(&mut self, bytes: &mut &[u8]) -> Option<()> {
         let name = counted(bytes)?;
         bytes.split_off(..8)?;
         let part = bytes.try_get_u8().ok()?;
         match part {
             0 => self.fields += 1,
-            1 => self.actor_counts.push(name),
+            1 => self.actor_counts.push(XxHash3_64::oneshot(name)),
+            3 => self.provisionals += 1,
             4 => self.receipts += 1,
             5 => self.wholes += 1,
             6 => {

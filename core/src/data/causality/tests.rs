@@ -114,6 +114,15 @@ proptest! {
     }
 
     #[test]
+    fn what_a_merge_covers_is_known_before_it(steps in prop::collection::vec(step(), 0..60)) {
+        let [a, b, _] = run(&steps).replicas;
+        let mut merged = a.clone();
+        merged.merge(&b);
+        let gone = a.payloads().into_iter().chain(b.payloads()).filter(|(dot, _)| !merged.shows(*dot));
+        prop_assert_eq!(a.covered_by_merge(&b), gone.collect::<Vec<_>>());
+    }
+
+    #[test]
     fn a_state_reads_back_as_written(steps in prop::collection::vec(step(), 0..60)) {
         for state in run(&steps).replicas {
             prop_assert_eq!(State::decode(state.encode()).unwrap(), state);

@@ -91,14 +91,14 @@ pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Li
     let mut piled = if update.grows() { writing.names_with_old_provisionals(before) } else { BTreeSet::new() };
     piled.retain(|name| !named.contains_key(name));
     named.extend(piled.iter().map(|name| (*name, Vec::new())));
-    let mut stays = BTreeSet::new();
+    let mut goes = BTreeSet::new();
     for (dot, payload, item) in items(before).filter(|(_, payload, _)| writing.is_needed(payload)) {
         if *update == Update::Clear {
             named.entry(&item.name).or_default();
         }
-        match named.get_mut(&item.name) {
-            Some(items) => items.push((dot, payload.clone())),
-            None => drop(stays.insert(dot)),
+        if let Some(items) = named.get_mut(&item.name) {
+            items.push((dot, payload.clone()));
+            goes.insert(dot);
         }
     }
     if *update == Update::Clear {
@@ -120,8 +120,10 @@ pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Li
         }
     }
     let (old, mut new): (Named, Named) = named.into_values().flatten().partition(|(dot, _)| before.knows(*dot));
-    stays.extend(old.iter().map(|(dot, _)| *dot));
-    state.retain(|dot, _| stays.contains(&dot));
+    for (dot, _) in &old {
+        goes.remove(dot);
+    }
+    state.retain(|dot, payload| writing.is_needed(payload) && !goes.contains(&dot));
     new.sort_unstable_by_key(|(dot, _)| *dot);
     new.into_iter().for_each(|(dot, payload)| state.add(dot, payload));
     writing.finish(&mut state, before);

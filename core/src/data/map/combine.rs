@@ -53,19 +53,22 @@ impl Lifetimes<'_> {
 /// dots and writers are always enough.
 pub(crate) fn reapable_at(state: &State, garbage_max: usize) -> Option<u64> {
     let lifetimes = Lifetimes::of(state);
-    let lives = || state.dots().map(|(_, payload)| lifetimes.until(payload)).filter(|until_ms| *until_ms > 0);
-    let Some(first_end_ms) = lives().min() else { return Some(0) };
-    let (mut useful, writers) = (lives().count(), writers_with_dots(state).len());
-    let mut garbage = state.dots().count() - useful + state.writer_count() - writers;
-    for shares in groups(state, &lifetimes.baselines).into_values() {
-        let actor_counts = shares.iter().filter(|(_, payload)| actor_count_of(payload).is_some()).count();
-        if (1..shares.len()).contains(&actor_counts) {
+    // For each counter and expiry, whether its shares are per-actor counts. Every write comes here, so it ends early.
+    let (mut counters, mut surplus) = (BTreeMap::new(), 0);
+    for (_, payload, item) in items(state).filter(|(_, _, item)| lifetimes.baselines.share(item).is_some()) {
+        let is_actor_count = actor_count_of(payload).is_some();
+        let earlier = counters.insert((&item.name, payload.lives_until()), is_actor_count);
+        surplus += usize::from(is_actor_count && earlier.is_some());
+        // A further per-actor count usually takes its writer with it, so it counts twice.
+        if earlier == Some(!is_actor_count) || (surplus > 0 && 2 * surplus >= garbage_max) {
             return Some(0);
         }
-        // A further per-actor count usually takes its writer with it.
-        let surplus = actor_counts.saturating_sub(1);
-        (useful, garbage) = (useful - surplus, garbage + 2 * surplus);
     }
+    let lives = || state.dots().map(|(_, payload)| lifetimes.until(payload)).filter(|until_ms| *until_ms > 0);
+    let Some(first_end_ms) = lives().min() else { return Some(0) };
+    let (living, writers) = (lives().count(), writers_with_dots(state).len());
+    let (useful, garbage) =
+        (living - surplus, state.dots().count() - living + state.writer_count() - writers + 2 * surplus);
     if is_wasteful(garbage, useful, garbage_max) { Some(0) } else { expiry(first_end_ms) }
 }
 
@@ -104,6 +107,9 @@ pub(crate) fn expired_by(state: &State, wall_ms: u64) -> u64 {
 pub(crate) fn final_retries(state: &State) -> Vec<(Dot, &Payload)> {
     let (old, mut named) = (checkpoint::read(state), BTreeSet::new());
     let is_retry = |item: &Item| matches!(item.part, Part::Provisional { .. }) && item.update_hash != IMPORTED;
+    if !items(state).any(|(_, _, item)| is_retry(item)) {
+        return Vec::new();
+    }
     groups(state, &Baselines::of(state))
         .into_values()
         .filter(|shares| shares.iter().any(|(_, payload)| actor_count_of(payload).is_some()))

@@ -13,6 +13,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::data::applied;
 use crate::data::map::checkpoint;
+use crate::data::record::Record;
 use crate::repair::hints::Hints;
 use crate::serve::replica::{Replica, load, stored};
 use crate::shared::Shared;
@@ -160,9 +161,9 @@ impl Reaping {
         if !planted(Bug::GrantKeepsFallbackEpoch) {
             replica.minting.fallback.end(key);
         }
-        let Ok(mut local) = load(replica.store, key)? else { return Ok(()) };
-        if local.record.own_epoch.take().is_some() && !planted(Bug::GrantKeepsEpoch) {
-            self.save(replica, key, local.hash, &local.record);
+        let Ok(Some(stored)) = stored(replica.store, key)? else { return Ok(()) };
+        if stored.own_epoch.is_some() && !planted(Bug::GrantKeepsEpoch) {
+            self.save(replica, key, stored.hash, &Record { own_epoch: None, ..stored.record()? });
         }
         Ok(())
     }

@@ -287,13 +287,13 @@ impl Node {
         }
         let key = start.put.key.clone();
         let wall_ms = self.shared.wall_ms();
-        let (live, live_seen) = (local.record.state.live_count(wall_ms) as u32, seen.live_count(wall_ms) as u32);
+        let live = || local.record.state.live_count(wall_ms).max(seen.live_count(wall_ms)) as u32;
         match start.put.intent {
             Intent::Update | Intent::Transaction => return self.put_items(store, start, seen, local),
             Intent::WithContext | Intent::Merge => {}
             Intent::AddSibling | Intent::Import => start.context = Context::default(),
-            Intent::CreateOnly if live.max(live_seen) > 0 => {
-                let failure = Failure::AlreadyExists { siblings: live.max(live_seen) };
+            Intent::CreateOnly if live() > 0 => {
+                let failure = Failure::AlreadyExists { siblings: live() };
                 self.shared.respond(start.origin, Release::AfterSync, Err(failure));
                 return Ok(());
             }

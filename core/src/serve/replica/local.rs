@@ -150,11 +150,10 @@ impl<'a> Replica<'a> {
         });
         let is_same_epoch = own_epoch == record.own_epoch;
         record.own_epoch = own_epoch;
-        let before = record.state.payloads();
+        let covered = record.state.covered_by_merge(incoming);
         let is_changed = record.state.merge(incoming);
-        let before = before.iter().map(|(dot, put)| (*dot, put)).chain(incoming.dots());
         if self.shared.leader().is_none() {
-            self.covered.remember(self.store, key, before, &record.state);
+            self.covered.remember(self.store, key, covered.iter().map(|(dot, put)| (*dot, put)), &record.state);
         }
         let is_settled = self.settle(key, &mut record.state)?;
         let is_saved = is_changed || is_settled || !is_same_epoch;
