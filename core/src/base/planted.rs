@@ -420,6 +420,8 @@ pub enum Bug {
     StuckKeyNotFetched,
     /// It asks for such a key after each grant (Regions).
     KeyFetchedWithoutPause,
+    /// The other regions pause a busy map only when its requests have drained in the one that leads (Regions).
+    RegionsDrainInTurn,
     /// A reader that has just reaped a state says that it lacks it (Regions).
     ReapedStateComesBack,
     /// An owner whose merge has changed nothing leaves it to the sender to send the record back (Regions).

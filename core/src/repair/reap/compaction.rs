@@ -23,7 +23,7 @@ use crate::data::causality::Context;
 use crate::data::map::{self, checkpoint};
 use crate::data::tree::item_hash;
 use crate::serve::admission::DiskAdmission;
-use crate::serve::replica::{Replica, load};
+use crate::serve::replica::{Replica, load, stored};
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, NoteStep, PauseReport, Purpose, Reap, Replicate};
@@ -52,6 +52,7 @@ pub(super) struct MapCompaction {
     pub(super) old: Context,
     /// The item hash of the state with the checkpoint, once that is written.
     pub(super) checkpoint: Option<u64>,
+    /// The newest report of each member that has answered.
     pub(super) reports: BTreeMap<Incarnation, PauseReport>,
     pub(super) poll_at: Time,
     offered_at: Option<Time>,
@@ -81,7 +82,6 @@ pub(super) enum Step {
 impl MapCompaction {
     pub(super) fn new(shared: &mut Shared, key: Key, old: Context) -> MapCompaction {
         let (op, now) = (shared.outbox.new_op(Owner::Round).number, shared.now());
-        let reports = shared.other_members().into_iter().map(|member| (member, PauseReport::Draining)).collect();
         MapCompaction {
             op,
             role: if shared.is_shared(&key) { Role::Prepares } else { Role::Leads(BTreeSet::new()) },
@@ -90,7 +90,7 @@ impl MapCompaction {
             key,
             old,
             checkpoint: None,
-            reports,
+            reports: BTreeMap::new(),
             poll_at: now,
             offered_at: None,
             until: now.plus(PAUSE_MS),
@@ -125,7 +125,15 @@ impl MapCompaction {
         if shared.now() >= self.until || is_refused {
             return Step::End { is_reaped: false };
         }
-        if self.reports.values().any(|report| *report == PauseReport::Draining) {
+        if !shared.other_members().iter().all(|member| self.reports.contains_key(member)) {
+            return Step::Wait;
+        }
+        // The regions drain side by side. Otherwise the states of the others would keep this one from draining.
+        let is_draining = self.reports.values().any(|report| *report == PauseReport::Draining);
+        if matches!(self.role, Role::Prepares) && !(is_draining && planted(Bug::RegionsDrainInTurn)) {
+            return Step::AskRegions;
+        }
+        if is_draining {
             return Step::Wait;
         }
         let readers = shared.primaries(shared.partition_of(&self.key));
@@ -134,10 +142,9 @@ impl MapCompaction {
         let is_late = shared.now().plus(ROUND_MS) > self.until && !planted(Bug::LateOfferSent);
         match (has_checkpoint, self.offered_at.or(self.is_dropped.then_some(Time(0)))) {
             (false, None) => match &self.role {
-                Role::Prepares => Step::AskRegions,
                 Role::Leads(awaited) if awaited.is_empty() => Step::WriteCheckpoint,
                 Role::Follows { has_drained: false, .. } => Step::ReportDrained,
-                Role::Leads(_) | Role::Follows { .. } => Step::Wait,
+                Role::Prepares | Role::Leads(_) | Role::Follows { .. } => Step::Wait,
             },
             // A request that met one reader before its drop would give the forgotten writers back to the others.
             _ if !is_agreed => Step::Wait,
@@ -208,7 +215,7 @@ impl Reaping {
                 compaction.tell(replica.shared, NoteStep::Pause, None);
             }
             Step::ReportDrained => {
-                let state = load(replica.store, &key)?.map(|local| local.record.state.encode()).unwrap_or_default();
+                let state = stored(replica.store, &key)?.ok().flatten().map(|stored| stored.state).unwrap_or_default();
                 compaction.tell(replica.shared, NoteStep::Drained, Some(&state));
                 if let Role::Follows { has_drained, .. } = &mut compaction.role {
                     *has_drained = true;

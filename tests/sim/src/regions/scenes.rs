@@ -60,6 +60,7 @@ const SCENES: &[Scene] = scenes![
     a_restored_region_meets_a_stranger: [ONE, ONE],
     a_newcomer_stands_between_regions_that_have_parted: [ONE, ONE],
     a_busy_map_goes_through_rollouts_in_two_regions: [THREE, THREE],
+    a_busy_map_drains_slowly_in_two_regions: [THREE, THREE],
 ];
 
 /// The names of all scenes.
@@ -486,4 +487,29 @@ fn a_busy_map_goes_through_rollouts_in_two_regions(stage: &mut Stage) {
         format!("{acknowledged} of {sent} are counted")
     });
     stage.expect(Invariant::RecordsStaySmall, writers_max < 40, || format!("fewer writers than {writers_max}"));
+}
+
+/// The pause is long enough for the updates of one region to end, but not for those of one after the other.
+fn a_busy_map_drains_slowly_in_two_regions(stage: &mut Stage) {
+    stage.world.tuning.reap_after_ms = 3_000;
+    let add = |stage: &mut Stage, node| {
+        let put = Put { timeout_ms: 810, ..stage.writer.update("busy", Edit::Add(1)) };
+        stage.writer.write(&mut stage.world, node, (put, None));
+    };
+    for node in (0..6).cycle().take(36) {
+        restart(&mut stage.world, node);
+        stage.pass(300);
+        add(stage, node);
+        stage.pass(30);
+    }
+    let is_read: fn(&Message) -> bool = |message| matches!(message, Message::FetchReply(_));
+    stage.world.network.lags.extend((0..6).map(|node| ((node, is_read), 100)));
+    let dots = |stage: &Stage| stage.world.stored(0, &counter()).dots().count();
+    let before = dots(stage);
+    for _ in 0..400 {
+        [0, 3].into_iter().for_each(|node| add(stage, node));
+        stage.pass(25);
+    }
+    let after = dots(stage);
+    stage.expect(Invariant::RecordsStaySmall, after < before / 2, || format!("{before} dots become few, not {after}"));
 }

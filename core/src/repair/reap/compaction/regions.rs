@@ -1,6 +1,6 @@
 //! The compaction of a busy map that several regions share. The region with the lowest id leads it.
 //!
-//! 1. The leader pauses the map. When its own requests have drained, it asks the others to pause it too.
+//! 1. The leader pauses the map. When none of its members has refused that, it asks the others to pause it too.
 //!    No region sends the map in the usual way meanwhile.
 //! 2. Each of them sends its state to the leader when its requests have drained.
 //! 3. The leader writes the checkpoint, and sends that state to all.
