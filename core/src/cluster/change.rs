@@ -109,13 +109,6 @@ struct Change {
     step: Step,
 }
 
-impl Change {
-    /// When the next step is due, whatever happens.
-    fn due(&self, latency: &Latency) -> Time {
-        self.until.min(if matches!(self.step, Step::Voting { .. }) { latency.phase_end() } else { self.at })
-    }
-}
-
 #[derive(Debug)]
 enum Step {
     /// Waits before the next round.
@@ -214,8 +207,13 @@ impl LayoutChanges {
         None
     }
 
-    /// Proposes this node as the leader. Nobody waits for the outcome.
+    /// Proposes this node as the leader, unless it is doing so. Nobody waits for the outcome.
     pub(crate) fn propose_to_lead(&mut self, store: &mut dyn Store, shared: &mut Shared) {
+        if let Some(Change { again: Some(Ask { wants: Wants::Lead, .. }), step, .. }) = &self.change
+            && !matches!(step, Step::Spreading(_))
+        {
+            return;
+        }
         let version = shared.layout.as_ref().map_or(0, |layout| layout.version);
         let _ = self.propose(store, shared, Ask::to_lead(None, version, shared.now()));
     }
@@ -330,6 +328,19 @@ impl LayoutChanges {
         }
     }
 
+    /// When a change is given up. One that holds nobody up has the time for several slow rounds. A new one would
+    /// begin without a pause, and outvote its rival.
+    fn end_of(&self, change: &Change) -> Time {
+        let is_awaited = change.token.is_some() || !self.waiting.is_empty();
+        change.until.plus(if is_awaited { 0 } else { self.latency.grace_ms() })
+    }
+
+    /// When its next step is due, whatever happens.
+    fn due_of(&self, change: &Change) -> Time {
+        let is_voting = matches!(change.step, Step::Voting { .. });
+        self.end_of(change).min(if is_voting { self.latency.phase_end() } else { change.at })
+    }
+
     /// Takes the next step of a change if one is due.
     pub(crate) fn tick(&mut self, store: &mut dyn Store, shared: &mut Shared) {
         let now = shared.now();
@@ -344,10 +355,10 @@ impl LayoutChanges {
                 shared.outbox.push(Release::AfterSync, Effect::AdminReply { token, reply });
             }
         }
-        let Some(change) = self.change.as_ref().filter(|change| now >= change.due(&self.latency)) else {
+        let Some(change) = self.change.as_ref().filter(|change| now >= self.due_of(change)) else {
             return;
         };
-        if now >= change.until {
+        if now >= self.end_of(change) {
             let why = "too few members answered in time. The change may still happen: look at the layout before you repeat it";
             self.end_change(shared, AdminReply::Unknown(why.to_owned()));
             return;
@@ -362,7 +373,7 @@ impl LayoutChanges {
     pub(crate) fn wake(&self, shared: &Shared) -> Option<Time> {
         let Some(change) = &self.change else { return self.waiting.front().map(|_| shared.now()) };
         let is_synced = matches!(&change.step, Step::Voting { own, .. } if own.is_synced);
-        Some(if is_synced { shared.now() } else { change.due(&self.latency) })
+        Some(if is_synced { shared.now() } else { self.due_of(change) })
     }
 
     /// Counts this node's own answer once it is synced. Returns the layout if it is now chosen.

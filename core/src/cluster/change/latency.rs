@@ -12,7 +12,7 @@ const PHASE_MS: u64 = 500;
 /// are fast. Two that wait equally long could outvote each other for ever.
 const PAUSE_MS: (u64, u64) = (50, 450);
 /// A later answer counts as one that took this long, because it is from a member that has hung.
-const ANSWER_MS_MAX: u64 = 1_500;
+const ANSWER_MS_MAX: u64 = 3_000;
 /// So many phases are remembered.
 const PHASES_MAX: usize = 8;
 
@@ -52,8 +52,13 @@ impl Latency {
         self.phases.back().map_or(Time(0), |(.., began)| began.plus(PHASE_MS.max(2 * self.slowest_ms)))
     }
 
-    /// How long to wait after being outvoted. That usually leaves the rival the time for its round.
+    /// How much longer than usual a change may need.
+    pub(super) fn grace_ms(&self) -> u64 {
+        8 * self.slowest_ms
+    }
+
+    /// How long to wait after being outvoted. That leaves the rival the time for both phases of its round.
     pub(super) fn pause_ms(&self, random: u64) -> u64 {
-        PAUSE_MS.0 + random % PAUSE_MS.1.max(3 * self.slowest_ms)
+        PAUSE_MS.0.max(2 * self.slowest_ms) + random % PAUSE_MS.1.max(self.slowest_ms)
     }
 }

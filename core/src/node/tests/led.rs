@@ -1,6 +1,6 @@
 //! Clusters with a leader, where a write stays unfinished because the leader is cut off.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use super::{Net, envelope_of, put_of};
 use crate::base::config::{ClusterConfig, Mode};
@@ -99,20 +99,24 @@ fn a_node_that_is_alone_counts_no_member_whose_link_is_open_but_silent() {
 
 #[test]
 fn a_leader_is_elected_although_each_sync_takes_longer_than_a_fast_round() {
-    for (count, sync_ms) in [3, 5].into_iter().flat_map(|count| [600, 800, 1_000].map(|ms| (count, ms))) {
+    for (count, sync_ms) in [3, 5].into_iter().flat_map(|count| (600..=1_500).step_by(100).map(move |ms| (count, ms))) {
         let cluster =
             ClusterConfig { replicas: count as u32, mode: Mode::Leader, partitions: 16, ..Default::default() };
         let mut net = Net::new(count, ClusterConfig { replication_factor: count as u32, ..cluster });
         net.pass(1_000);
         net.cut(0);
         net.unsynced.extend(1..count);
-        // When the commit that each node has made last is on its disk.
-        let mut syncs = VecDeque::new();
-        for _ in 0..1_500 {
+        // The sync that runs at each node, with its end. A later commit waits for the next one.
+        let mut syncs: Vec<_> = (1..count).map(|node| (node, net.stores[node].last_commit(), None)).collect();
+        for _ in 0..3_000 {
             net.pass(10);
-            syncs.extend((1..count).map(|node| (net.now.plus(sync_ms), node, net.stores[node].last_commit())));
-            while let Some((_, node, commit)) = syncs.pop_front_if(|(at, ..)| *at <= net.now) {
-                net.sync_to(node, commit);
+            for (node, commit, end) in &mut syncs {
+                if end.take_if(|end| *end <= net.now).is_some() {
+                    net.sync_to(*node, *commit);
+                }
+                if end.is_none() && net.stores[*node].last_commit() > *commit {
+                    (*commit, *end) = (net.stores[*node].last_commit(), Some(net.now.plus(sync_ms)));
+                }
             }
         }
         let leaders: BTreeSet<_> =
