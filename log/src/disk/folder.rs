@@ -271,7 +271,7 @@ impl Disk for Folder {
 
 /// Advice that the system refuses only costs time.
 #[cfg(target_os = "linux")]
-mod system {
+pub(super) mod system {
     use std::fs::File;
     use std::io::IoSliceMut;
     use std::num::NonZeroU64;
@@ -295,7 +295,7 @@ mod system {
         }
     }
 
-    pub(super) fn forget(file: &File) {
+    pub(in crate::disk) fn forget(file: &File) {
         let _ = fadvise(file, 0, None, Advice::DontNeed);
     }
 
@@ -310,7 +310,7 @@ mod system {
 
 /// Other systems take no such advice.
 #[cfg(not(target_os = "linux"))]
-mod system {
+pub(super) mod system {
     use std::fs::File;
     use std::path::Path;
 
@@ -320,7 +320,7 @@ mod system {
 
     pub(super) fn overwrite_in_place(_: &Path) {}
 
-    pub(super) fn forget(_: &File) {}
+    pub(in crate::disk) fn forget(_: &File) {}
 
     pub(super) fn announce(_: &File, _: u64, _: u64) {}
 

@@ -1,11 +1,13 @@
 //! Notices that the path of a folder has come to lead to another one.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
+
+use super::folder::system;
 
 /// The name of the probe's file. It means nothing to the next process.
 const PROBE: &str = "probe";
@@ -41,7 +43,9 @@ impl Pin {
         let is_lost = |probe: &Mutex<Probe>| probe.lock().unwrap_or_else(PoisonError::into_inner).is_lost(path);
         // A snapshot of btrfs has the same inode on another device.
         if (found.dev(), found.ino()) != (own.dev(), own.ino()) || self.probe.as_ref().is_some_and(is_lost) {
-            return Err(io::Error::other("its path leads to another folder now; was it moved or unmounted?"));
+            return Err(io::Error::other(
+                "its path leads to another folder now; put the original back before the next start",
+            ));
         }
         Ok(())
     }
@@ -49,7 +53,7 @@ impl Pin {
 
 impl Probe {
     fn new(folder: &Path) -> io::Result<Probe> {
-        let file = File::options().write(true).create(true).truncate(false).open(folder.join(PROBE))?;
+        let file = File::options().write(true).create(true).truncate(true).open(folder.join(PROBE))?;
         // No copy of an earlier time has a count that is still to come.
         let count = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         file.write_all_at(&count.to_be_bytes(), 0)?;
@@ -60,13 +64,20 @@ impl Probe {
     fn is_lost(&mut self, folder: &Path) -> bool {
         self.count += 1;
         let written = self.count.to_be_bytes();
-        let is_missed = || match fs::read(folder.join(PROBE)) {
+        let is_missed = || match read_uncached(&folder.join(PROBE)) {
             Ok(read) => read != written,
             Err(error) => error.kind() == ErrorKind::NotFound,
         };
         // Some file systems show a write to other readers only after its sync.
         self.file.write_all_at(&written, 0).is_ok() && is_missed() && self.file.sync_data().is_ok() && is_missed()
     }
+}
+
+/// The kernel takes both files for the same one, so its cache would show what was written to either.
+fn read_uncached(path: &Path) -> io::Result<Vec<u8>> {
+    let (mut file, mut read) = (File::open(path)?, Vec::new());
+    system::forget(&file);
+    file.read_to_end(&mut read).map(|_| read)
 }
 
 #[cfg(target_os = "linux")]

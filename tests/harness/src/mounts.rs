@@ -116,9 +116,11 @@ impl Volume {
     }
 
     /// A view of `folder` through FUSE. As with NFS, the locks of files reach other views, and those of folders do not.
+    /// The kernel keeps what it has cached of a file.
     /// Returns `None`, and says that the test is skipped, if the kernel cannot mount it.
     pub fn shared(folder: &Path) -> Option<Volume> {
-        let (volume, flags) = (Volume::unmounted(), ["--multithreaded", "--enable-lock-forwarding"]);
+        let (volume, flags) =
+            (Volume::unmounted(), ["--multithreaded", "--enable-lock-forwarding", "-o", "kernel_cache"]);
         let mounted = run(Command::new("bindfs").args(flags).arg(folder).arg(&volume.path));
         mounted.inspect_err(|why| skip::for_the_kernel(&format!("FUSE: {why}"))).ok().map(|()| volume)
     }
