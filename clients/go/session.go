@@ -119,8 +119,8 @@ func (s *session) exchange(ctx context.Context, address string, request *pb.Sess
 			}
 			failure := fromStatus(address, s.err, s.trailer, wasSent)
 			// The error is that of the stream, so it cannot speak for this request. But a node that
-			// shuts a caller out first answers all that it has read.
-			failure.MaybeApplied = wasSent && failure.Code != ErrUnauthenticated
+			// shuts a caller out first answers all that it has read, and says if a proxy has repeated the rest.
+			failure.MaybeApplied = wasSent && (failure.Code != ErrUnauthenticated || failure.MaybeApplied)
 			return nil, failure
 		}
 	}

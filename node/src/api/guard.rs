@@ -1,14 +1,16 @@
 //! Stands before all services of a port of a secured node, and gives each call its [`AuthContext`].
 //!
-//! Invariants: a caller is refused before a byte of its request is read. Only health needs no pass, so a call that
-//! is added later needs one until somebody decides otherwise.
+//! Invariants: nothing of a refused request is kept, and few calls of a connection wait without a pass. Only health
+//! needs none, so a call that is added later needs one until somebody decides otherwise.
 //! Not here: rights to buckets, which `kv` checks with the pass, and the admin token of an unsecured node
 //! (`admin/gate`).
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use futures_util::FutureExt;
 use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::body::Body;
@@ -79,7 +81,11 @@ where
         if self.port == PortKind::Peer || !is_health(path) {
             match self.admit(security, &request) {
                 Ok(pass) => drop(request.extensions_mut().insert(pass)),
-                Err(refusal) => return Box::pin(async { Ok(unread::refuse(refusal, request).await) }),
+                Err(refusal) => {
+                    let (places, hasty) = (places_of(&request), unread::of_retry(&refusal));
+                    let refused = unread::refuse(refusal, request);
+                    return wait_in(places, hasty, async { Ok(refused.await) });
+                }
             }
         } else if !path.ends_with("/Check") {
             let Ok(place) = Arc::clone(&self.watches).try_acquire_owned() else {
@@ -87,9 +93,34 @@ where
             };
             let response = self.service.call(request);
             return Box::pin(async move { response.await.map(|response| replies::tie(response, place)) });
+        } else {
+            let refusal = status::overloaded("too many checks of health on this connection are half sent".to_owned());
+            return wait_in(places_of(&request), refusal, self.service.call(request));
         }
         Box::pin(self.service.call(request))
     }
+}
+
+fn places_of(request: &http::Request<Body>) -> Option<Arc<Semaphore>> {
+    request.extensions().get::<ConnectInfo>().map(|connection| Arc::clone(&connection.unadmitted))
+}
+
+/// The `answer` to a call without a pass, or `refusal` if it has to wait and finds no place.
+fn wait_in(
+    places: Option<Arc<Semaphore>>,
+    refusal: Status,
+    answer: impl Future<Output = Result<Response, Infallible>> + Send + 'static,
+) -> BoxFuture<Response, Infallible> {
+    Box::pin(async move {
+        let mut answer = pin!(answer);
+        if let Some(answer) = answer.as_mut().now_or_never() {
+            return answer;
+        }
+        match places.and_then(|places| places.try_acquire_owned().ok()) {
+            Some(_place) => answer.await,
+            None => Ok(refusal.into_http()),
+        }
+    })
 }
 
 fn refuse(refusal: Status) -> BoxFuture<Response, Infallible> {

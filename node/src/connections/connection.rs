@@ -8,12 +8,15 @@ use std::task::{Context, Poll};
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use crate::fairness::{Client, Clients};
 use crate::security::{AuthContext, Remote};
+
+/// Each waiting call holds its headers. So many take less than the bytes that a connection may buffer anyway.
+const UNADMITTED_MAX: usize = 16;
 
 /// What every request knows about its connection.
 #[derive(Clone, Debug)]
@@ -22,6 +25,8 @@ pub struct ConnectInfo {
     pub client: Client,
     /// Who is at its other end.
     pub remote: Arc<Remote>,
+    /// The places of its calls that have no pass, and wait for the rest of their requests.
+    pub unadmitted: Arc<Semaphore>,
 }
 
 impl ConnectInfo {
@@ -77,7 +82,8 @@ impl Connection {
         port: &Clients,
     ) -> (Self, mpsc::Sender<()>) {
         let (sender, cut) = mpsc::channel(1);
-        let info = ConnectInfo { client: port.open(Arc::clone(&remote), sender.clone()), remote };
+        let unadmitted = Arc::new(Semaphore::new(UNADMITTED_MAX));
+        let info = ConnectInfo { client: port.open(Arc::clone(&remote), sender.clone()), remote, unadmitted };
         (Connection { stream, info, _permit: permit, cut, is_cut: false, is_http1: false }, sender)
     }
 

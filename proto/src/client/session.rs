@@ -233,8 +233,8 @@ impl Stream {
     fn end(&self, maybe_applied: bool) -> KvError {
         let end = lock(&self.waiting).end.clone();
         let end = end.unwrap_or_else(|| KvError::no_answer(Code::Unavailable, "the session is closing", false));
-        // A node that shuts a caller out first answers all that it has read.
-        KvError { maybe_applied: maybe_applied && end.code != ErrorCode::Unauthenticated, ..end }
+        // A node that shuts a caller out first answers all that it has read. It also says if a proxy has repeated the rest.
+        KvError { maybe_applied: maybe_applied && (end.code != ErrorCode::Unauthenticated || end.maybe_applied), ..end }
     }
 }
 

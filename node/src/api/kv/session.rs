@@ -133,6 +133,8 @@ impl Session {
     }
 
     fn shut_out(&mut self, error: v1::Error) {
+        // This speaks for the requests that were not read.
+        let error = v1::Error { maybe_applied: self.replay_until.is_some(), ..error };
         (self.requests, self.rights, self.end) = (None, None, Some(status::status(&error, None)));
     }
 

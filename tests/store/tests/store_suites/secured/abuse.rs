@@ -5,8 +5,10 @@ use driftkv_client::{GetOptions, MapUpdate, PutOptions};
 use driftkv_harness::cluster::keyring::Keyring;
 use driftkv_harness::cluster::{Cluster, SOON};
 use driftkv_operator::spec::SecurityMode::Required;
+use driftkv_proto::error::from_status;
 use driftkv_proto::security::folder::{CERTIFICATE, KEY};
 use driftkv_proto::security::tls::{self, Tls};
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -73,6 +75,22 @@ async fn connections_without_an_accepted_call_give_way_to_each_other_and_not_to_
     }
     session.get("carts", "k", GetOptions::default()).await.unwrap();
     keyring.connector("shop").session(&address.to_string(), 1).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_connection_has_few_half_sent_calls_without_a_token() {
+    let keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
+    let tls = Tls::new(tls::roots(&keyring.current.ca_pem()).unwrap(), None).unwrap();
+    let channel = calls::channel(cluster.nodes[0].client, Some(tls));
+    let mut checks: FuturesUnordered<_> =
+        (0..100).map(|_| calls::half_sent(&channel, "/grpc.health.v1.Health/Check")).collect();
+    while checks.len() > 16 {
+        let refusal = checks.next().await.flatten().unwrap();
+        assert!(refusal.message().contains("half sent"), "{refusal}");
+    }
+    let refusal = from_status(&calls::half_sent(&channel, "/driftkv.v1.Kv/Put").await.unwrap(), true);
+    assert_eq!((refusal.code, refusal.maybe_applied), (ErrorCode::Unauthenticated, true));
 }
 
 #[tokio::test]

@@ -208,6 +208,13 @@ impl Row {
     }
 }
 
+/// Begins a call without a token, and never sends its request. Returns how it ends.
+pub async fn half_sent(channel: &Channel, path: &str) -> Option<Status> {
+    let mut grpc = tonic::client::Grpc::new(channel.clone());
+    grpc.ready().await.unwrap();
+    grpc.streaming(Request::new(tokio_stream::pending()), path.parse().unwrap(), Raw).await.err()
+}
+
 struct Dial(Tls, SocketAddr);
 
 impl Service<Uri> for Dial {

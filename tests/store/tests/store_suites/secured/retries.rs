@@ -6,7 +6,7 @@ use driftkv_operator::spec::SecurityMode::Required;
 use driftkv_proto::error::from_status;
 use driftkv_proto::security::tls::{self, Tls};
 use driftkv_proto::v1::kv_client::KvClient;
-use driftkv_proto::v1::{ErrorCode, PutRequest};
+use driftkv_proto::v1::{ErrorCode, PutRequest, SessionRequest};
 
 use super::{calls, one_node, spec};
 
@@ -36,5 +36,21 @@ async fn only_a_first_attempt_is_certainly_not_applied_when_its_caller_is_refuse
             let refusal = from_status(&kv.put(request).await.unwrap_err(), true);
             assert_eq!((refusal.code, refusal.maybe_applied), (code, is_retry), "{refusal}");
         }
+    }
+}
+
+#[tokio::test]
+async fn the_end_of_a_session_that_a_proxy_has_repeated_leaves_its_writes_open() {
+    let keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
+    let tls = Tls::new(tls::roots(&keyring.current.ca_pem()).unwrap(), None).unwrap();
+    let mut kv = KvClient::new(calls::channel(cluster.nodes[0].client, Some(tls)));
+    for (count, maybe_applied) in [("1", false), ("2", true)] {
+        let revoked = SessionRequest { token: "revoked".to_owned(), ..Default::default() };
+        let mut request = tonic::Request::new(tokio_stream::once(revoked));
+        request.metadata_mut().insert("authorization", format!("Bearer {}", keyring.token("shop")).parse().unwrap());
+        request.metadata_mut().insert("x-envoy-attempt-count", count.parse().unwrap());
+        let end = from_status(&kv.session(request).await.unwrap().into_inner().message().await.unwrap_err(), true);
+        assert_eq!((end.code, end.maybe_applied), (ErrorCode::Unauthenticated, maybe_applied));
     }
 }
