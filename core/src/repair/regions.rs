@@ -290,8 +290,8 @@ impl Observer for Regions {
             Cause::Local => return,
             Cause::Region { .. } if planted(Bug::NoRelay) => return,
             Cause::Region { from, .. } => Some(from),
-            Cause::Replicated | Cause::Repair if planted(Bug::OnlyCoordinatorNotes) => return,
-            Cause::Client | Cause::Replicated | Cause::Repair => None,
+            Cause::Replicated | Cause::Handoff | Cause::Repair if planted(Bug::OnlyCoordinatorNotes) => return,
+            Cause::Client | Cause::Replicated | Cause::Handoff | Cause::Repair => None,
         };
         let mut id = None;
         for region in shared.partners_of(written.key).filter(|region| Some(*region) != from) {

@@ -290,6 +290,7 @@ fn cause_of(replicate: &Replicate) -> Cause {
     match replicate.purpose {
         Purpose::Put => Cause::Replicated,
         Purpose::Merge(from) => Cause::Region { from, hash: state_hash(&replicate.state) },
-        Purpose::Repair | Purpose::Handoff | Purpose::AntiEntropy => Cause::Repair,
+        Purpose::Handoff => Cause::Handoff,
+        Purpose::Repair | Purpose::AntiEntropy => Cause::Repair,
     }
 }

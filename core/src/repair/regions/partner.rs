@@ -44,7 +44,7 @@ pub(super) struct Partner {
     pub(super) checks: Checks,
     /// The item hashes that the region has lately confirmed to this node. They answer most checks without the index.
     pub(super) confirmed: Recent<u64>,
-    /// When this node has last coordinated a write for it, by the clock of the backlog. Any key of an earlier boot may be one.
+    /// When this node has last coordinated a write or got a hint, by the clock of the backlog. Any key of an earlier boot may be one.
     written_at: Time,
 }
 
@@ -108,7 +108,7 @@ impl Partner {
             return self.backlog.change(id, |pending| pending.may_differ = true);
         };
         let (is_own, is_fresh) = (sender == shared.me(), matches!(cause, Cause::Client | Cause::Replicated));
-        if cause == Cause::Client {
+        if matches!(cause, Cause::Client | Cause::Handoff) {
             self.written_at = clock(shared);
         }
         if let Some(pending) = self.backlog.get(id) {
