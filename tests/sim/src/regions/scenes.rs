@@ -493,7 +493,7 @@ fn a_busy_map_goes_through_rollouts_in_two_regions(stage: &mut Stage) {
 fn a_busy_map_drains_slowly_in_two_regions(stage: &mut Stage) {
     stage.world.tuning.reap_after_ms = 3_000;
     let add = |stage: &mut Stage, node| {
-        let put = Put { timeout_ms: 810, ..stage.writer.update("busy", Edit::Add(1)) };
+        let put = Put { timeout_ms: 660, ..stage.writer.update("busy", Edit::Add(1)) };
         stage.writer.write(&mut stage.world, node, (put, None));
     };
     for node in (0..6).cycle().take(36) {
