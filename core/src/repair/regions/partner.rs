@@ -44,7 +44,8 @@ pub(super) struct Partner {
     pub(super) checks: Checks,
     /// The item hashes that the region has lately confirmed to this node. They answer most checks without the index.
     pub(super) confirmed: Recent<u64>,
-    /// When this node has last coordinated a write or got a hint, by the clock of the backlog. Any key of an earlier boot may be one.
+    /// When this node has last coordinated a write or got a hint, by the clock of the backlog. It begins with this
+    /// boot, because nobody knows who has written the keys that were pending before.
     written_at: Time,
 }
 

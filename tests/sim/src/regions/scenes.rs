@@ -1,10 +1,12 @@
 //! Scripts for the rules between regions that random runs seldom need. Each ends like a random run, and is judged alike.
 
+mod busy;
+
 use driftkv_core::causality::State;
 use driftkv_core::effect::{AdminRequest, Put};
 use driftkv_core::id::Key;
 use driftkv_core::layout::{self, Duty, Member, Order};
-use driftkv_core::map::{self, Content, Edit};
+use driftkv_core::map::Edit;
 use driftkv_core::message::{Message, Reap, RegionRequest};
 use driftkv_core::store::{Flaw, Space};
 
@@ -13,12 +15,13 @@ use super::faults::{cut_regions, damage_backlog, isolate, recover, restart};
 use super::operator::{back_up, give_up, restore};
 use super::stage::Stage;
 use super::wan::Held;
-use super::world::{Answer, SHARED};
+use super::world::SHARED;
 use crate::invariants::Invariant;
 use crate::run::{Options, Outcome};
 use crate::world::machine::Machine;
 use crate::world::network::Cut;
 use crate::world::{incarnation, member};
+use busy::{a_busy_map_drains_slowly_in_two_regions, a_busy_map_goes_through_rollouts_in_two_regions};
 
 /// The sizes of clusters, as nodes and copies of each key.
 const ONE: (u32, u32) = (1, 1);
@@ -459,57 +462,4 @@ fn a_newcomer_stands_between_regions_that_have_parted(stage: &mut Stage) {
     stage.world.operate(2, AdminRequest::Hold { id: 1, for_ms: 2_000 });
     stage.world.wan.holds.clear();
     stage.pass(5_000);
-}
-
-/// Each restart leaves a per-actor count behind, and the map is never at rest.
-fn a_busy_map_goes_through_rollouts_in_two_regions(stage: &mut Stage) {
-    stage.world.tuning.reap_after_ms = 1_000;
-    (0..6).for_each(|node| restart(&mut stage.world, node));
-    stage.rest();
-    let (mut sent, mut acknowledged, mut writers_max) = (0, 0, 0);
-    for step in 1..=6_000 {
-        if step % 60 == 0 {
-            restart(&mut stage.world, step / 60 % 6);
-        }
-        let put = stage.writer.update("busy", Edit::Add(1));
-        stage.writer.write(&mut stage.world, step % 6, (put, None));
-        stage.pass(25);
-        let is_done = |(_, answer): &(u64, Answer)| matches!(answer, Answer::Reply(Ok(_)));
-        (sent, acknowledged) = (sent + 1, acknowledged + stage.world.answers.drain(..).filter(is_done).count() as i64);
-        writers_max = writers_max.max(stage.world.stored(step % 6, &counter()).context().0.len());
-    }
-    recover(&mut stage.world);
-    stage.rest();
-    let counts = map::entries(&stage.world.stored(0, &counter()), 0).into_iter().map(|entry| entry.content);
-    let is_counted =
-        counts.into_iter().any(|it| matches!(it, Content::Count(count) if (acknowledged..=sent).contains(&count)));
-    stage.expect(Invariant::CountedOnce, is_counted && acknowledged * 10 > sent * 9, || {
-        format!("{acknowledged} of {sent} are counted")
-    });
-    stage.expect(Invariant::RecordsStaySmall, writers_max < 40, || format!("fewer writers than {writers_max}"));
-}
-
-/// The pause is long enough for the updates of one region to end, but not for those of one after the other.
-fn a_busy_map_drains_slowly_in_two_regions(stage: &mut Stage) {
-    stage.world.tuning.reap_after_ms = 3_000;
-    let add = |stage: &mut Stage, node| {
-        let put = Put { timeout_ms: 660, ..stage.writer.update("busy", Edit::Add(1)) };
-        stage.writer.write(&mut stage.world, node, (put, None));
-    };
-    for node in (0..6).cycle().take(36) {
-        restart(&mut stage.world, node);
-        stage.pass(300);
-        add(stage, node);
-        stage.pass(30);
-    }
-    let is_read: fn(&Message) -> bool = |message| matches!(message, Message::FetchReply(_));
-    stage.world.network.lags.extend((0..6).map(|node| ((node, is_read), 100)));
-    let dots = |stage: &Stage| stage.world.stored(0, &counter()).dots().count();
-    let before = dots(stage);
-    for _ in 0..400 {
-        [0, 3].into_iter().for_each(|node| add(stage, node));
-        stage.pass(25);
-    }
-    let after = dots(stage);
-    stage.expect(Invariant::RecordsStaySmall, after < before / 2, || format!("{before} dots become few, not {after}"));
 }
