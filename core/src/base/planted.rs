@@ -426,6 +426,8 @@ pub enum Bug {
     ReapedStateComesBack,
     /// An owner whose merge has changed nothing leaves it to the sender to send the record back (Regions).
     OnlySenderSendsBack,
+    /// An owner that gets a hint goes on reporting its pending keys as relayed (Regions).
+    HintLooksRelayed,
     /// An increment absorbs old provisional ones in a shared map (Regions).
     SharedProvisionalsJoin,
     /// Two clusters that have both shared a bucket before are linked (Regions).

@@ -276,6 +276,12 @@ impl Regions {
         others.into_iter().flatten().chain(partners).min()
     }
 
+    /// A fallback hands over the write of a client, which this node may already have from a repair.
+    pub(crate) fn on_handoff(&mut self, shared: &Shared, key: &Key) {
+        let partners = self.partners.values_mut().filter(|partner| shared.is_shared_with(key, partner.id));
+        partners.for_each(|partner| partner.note_own_write(shared));
+    }
+
     pub(crate) fn status(&self, shared: &Shared, hints: &Hints) -> Vec<RegionStatus> {
         self.greetings.status(shared, &self.partners, hints)
     }
@@ -290,8 +296,8 @@ impl Observer for Regions {
             Cause::Local => return,
             Cause::Region { .. } if planted(Bug::NoRelay) => return,
             Cause::Region { from, .. } => Some(from),
-            Cause::Replicated | Cause::Handoff | Cause::Repair if planted(Bug::OnlyCoordinatorNotes) => return,
-            Cause::Client | Cause::Replicated | Cause::Handoff | Cause::Repair => None,
+            Cause::Replicated | Cause::Repair if planted(Bug::OnlyCoordinatorNotes) => return,
+            Cause::Client | Cause::Replicated | Cause::Repair => None,
         };
         let mut id = None;
         for region in shared.partners_of(written.key).filter(|region| Some(*region) != from) {

@@ -116,6 +116,9 @@ impl Node {
         if owner != me {
             return self.keep_hint(store, owner, &replicate.key, &incoming);
         }
+        if replicate.purpose == Purpose::Handoff && !planted(Bug::HintLooksRelayed) {
+            self.regions.on_handoff(&self.shared, &replicate.key);
+        }
         if replicate.purpose == Purpose::Repair && planted(Bug::RepairOverwrites) {
             local.record = Record::default();
         }
@@ -290,7 +293,6 @@ fn cause_of(replicate: &Replicate) -> Cause {
     match replicate.purpose {
         Purpose::Put => Cause::Replicated,
         Purpose::Merge(from) => Cause::Region { from, hash: state_hash(&replicate.state) },
-        Purpose::Handoff => Cause::Handoff,
-        Purpose::Repair | Purpose::AntiEntropy => Cause::Repair,
+        Purpose::Repair | Purpose::Handoff | Purpose::AntiEntropy => Cause::Repair,
     }
 }

@@ -109,8 +109,8 @@ impl Partner {
             return self.backlog.change(id, |pending| pending.may_differ = true);
         };
         let (is_own, is_fresh) = (sender == shared.me(), matches!(cause, Cause::Client | Cause::Replicated));
-        if matches!(cause, Cause::Client | Cause::Handoff) {
-            self.written_at = clock(shared);
+        if cause == Cause::Client {
+            self.note_own_write(shared);
         }
         if let Some(pending) = self.backlog.get(id) {
             self.backlog.change(id, |pending| pending.may_differ = true);
@@ -131,6 +131,11 @@ impl Partner {
         // The region from which a state has come sends it to all others itself, and gets the time for that.
         let waits = !is_own || matches!(cause, Cause::Region { .. });
         self.backlog.enqueue(id, pending, waits.then(|| shared.now().plus(shared.settings.region_interval_ms)));
+    }
+
+    /// Any key that is pending now may have been written by a client of this region.
+    pub(super) fn note_own_write(&mut self, shared: &Shared) {
+        self.written_at = clock(shared);
     }
 
     /// The region has sent less than the record `id` holds. If that has changed nothing, the sender of the partition

@@ -14,8 +14,6 @@ pub(crate) enum Cause {
     Client,
     /// Another node does.
     Replicated,
-    /// A fallback hands over the write of a client.
-    Handoff,
     /// The replicas have differed.
     Repair,
     /// The region `from` has sent a state with this hash.

@@ -193,7 +193,7 @@ const REGIONS: &[(Bug, Invariant)] = &[
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 82] = [
+const SCRIPTED: [(Bug, Invariant, &str); 83] = [
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
     (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_does_not_lose_its_ttl"),
     (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
@@ -268,6 +268,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 82] = [
     (Bug::RegionsDrainInTurn, Invariant::RecordsStaySmall, "a_busy_map_drains_slowly_in_two_regions"),
     (Bug::KeyFetchedWithoutPause, Invariant::RegionsConverge, "a_region_asks_in_vain_for_a_key_that_it_has_dropped"),
     (Bug::ReapedStateComesBack, Invariant::RegionsConverge, "a_reaped_state_is_offered_by_a_region_that_still_has_it"),
+    (Bug::HintLooksRelayed, Invariant::RegionsConverge, "a_hint_reaches_an_owner_that_a_repair_has_reached_before"),
     (
         Bug::OnlySenderSendsBack,
         Invariant::RegionsConverge,

@@ -39,6 +39,7 @@ const SCENES: &[Scene] = scenes![
     a_large_state_needs_several_timeouts_for_a_slow_link: [THREE, ONE],
     many_keys_are_reaped_over_a_slow_link: [ONE, ONE],
     a_report_is_held_up: [ONE, ONE],
+    a_hint_reaches_an_owner_that_a_repair_has_reached_before: [ONE, (4, 3)],
     more_keys_change_than_the_backlog_holds: [ONE, ONE],
     the_only_reader_is_replaced_in_a_cut: [ONE, ONE],
     a_pending_key_is_damaged: [ONE, ONE],
@@ -95,6 +96,10 @@ fn is_grants(request: &RegionRequest) -> bool {
     matches!(request, RegionRequest::Grants(_))
 }
 
+fn is_report(request: &RegionRequest) -> bool {
+    matches!(request, RegionRequest::Greet(it) if !it.node.is_empty())
+}
+
 fn is_no_greeting(request: &RegionRequest) -> bool {
     !matches!(request, RegionRequest::Greet(_))
 }
@@ -139,12 +144,34 @@ fn many_keys_are_reaped_over_a_slow_link(stage: &mut Stage) {
 
 /// A drain takes every second report that arrives for a new one, so that must not be on its way already.
 fn a_report_is_held_up(stage: &mut Stage) {
-    let is_report: fn(&RegionRequest) -> bool =
-        |request| matches!(request, RegionRequest::Greet(it) if !it.node.is_empty());
     stage.world.wan.holds.push((1, |request| !is_no_greeting(request)));
     stage.pass(500);
     let reports = stage.held(1, is_report).len();
     stage.expect(Invariant::RegionsConverge, reports == 1, || format!("one report is on its way, not {reports}"));
+}
+
+/// A drain waits for the hint, and then for the key, so the owner must not call that one relayed.
+fn a_hint_reaches_an_owner_that_a_repair_has_reached_before(stage: &mut Stage) {
+    stage.world.wan.holds.push((1, is_no_greeting));
+    let owners = stage.world.owners(1, &plain());
+    let (late, fallback) =
+        (owners[2], (1..5).find(|node| !owners.contains(node)).expect("four nodes and three copies"));
+    isolate(&mut stage.world, late, Cut::Broken);
+    stage.put(owners[0], &plain());
+    stage.pass(1_000);
+    stage.world.network.heal();
+    isolate(&mut stage.world, fallback, Cut::Broken);
+    stage.until("a repair brings the key", |world| !world.stored(late, &plain()).is_empty());
+    stage.world.wan.holds.push((1, is_report));
+    for is_relaying in [true, false] {
+        stage.world.wan.held.clear();
+        stage.until(&format!("the owner reports its key with is_relaying: {is_relaying}"), |world| {
+            let mut calls = world.wan.held.iter().filter(|(from, ..)| *from == late).map(|(.., call)| &call.request);
+            calls.any(|call| matches!(call, RegionRequest::Greet(it) if it.keys_pending == 1 && it.is_relaying == is_relaying))
+        });
+        stage.world.network.heal();
+        stage.world.relink();
+    }
 }
 
 fn more_keys_change_than_the_backlog_holds(stage: &mut Stage) {
