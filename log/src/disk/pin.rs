@@ -69,7 +69,12 @@ impl Probe {
             Err(error) => error.kind() == ErrorKind::NotFound,
         };
         // Some file systems show a write to other readers only after its sync.
-        self.file.write_all_at(&written, 0).is_ok() && is_missed() && self.file.sync_data().is_ok() && is_missed()
+        self.write(&written).is_ok() && is_missed() && self.file.sync_data().is_ok() && is_missed()
+    }
+
+    /// With a writeback cache, the kernel keeps a write until some descriptor of the file is closed. That costs no sync.
+    fn write(&self, bytes: &[u8]) -> io::Result<()> {
+        self.file.try_clone()?.write_all_at(bytes, 0)
     }
 }
 

@@ -19,7 +19,7 @@ use crate::skip;
 /// Is set only within the namespaces.
 const INSIDE: &str = "DRIFTKV_TEST_MOUNTS";
 const UNSHARE: [&str; 5] = ["--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
-const TOOLS: [&str; 6] = ["mount", "mkfs.ext4", "mkfs.xfs", "mkfs.btrfs", "xfs_io", "bindfs"];
+const TOOLS: [&str; 7] = ["mount", "mkfs.ext4", "mkfs.xfs", "mkfs.btrfs", "xfs_io", "bindfs", "fuse-overlayfs"];
 /// How often a [`Hog`] looks for free space.
 const HOG_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -59,7 +59,9 @@ pub fn enter(name: &str) -> bool {
         return false;
     }
     if let Some(tool) = TOOLS.iter().find(|tool| Command::new(tool).arg("-V").output().is_err()) {
-        skip::because(&format!("{tool} is missing: install e2fsprogs, xfsprogs, btrfs-progs, bindfs and fuse3"));
+        skip::because(&format!(
+            "{tool} is missing: install e2fsprogs, xfsprogs, btrfs-progs, bindfs, fuse-overlayfs and fuse3"
+        ));
         return false;
     }
     let mut again = Command::new("unshare");
@@ -122,6 +124,17 @@ impl Volume {
         let (volume, flags) =
             (Volume::unmounted(), ["--multithreaded", "--enable-lock-forwarding", "-o", "kernel_cache"]);
         let mounted = run(Command::new("bindfs").args(flags).arg(folder).arg(&volume.path));
+        mounted.inspect_err(|why| skip::for_the_kernel(&format!("FUSE: {why}"))).ok().map(|()| volume)
+    }
+
+    /// A view of `folder` through FUSE in which the kernel also caches writes.
+    /// Returns `None`, and says that the test is skipped, if the kernel cannot mount it.
+    pub fn with_writeback(folder: &Path) -> Option<Volume> {
+        let volume = Volume::unmounted();
+        let [lower, work] = ["lower", "work"].map(|name| volume.path.with_file_name(name));
+        fs::create_dir(&lower).and_then(|()| fs::create_dir(&work)).expect("the folders of an overlay");
+        let options = format!("lowerdir={},upperdir={},workdir={}", lower.display(), folder.display(), work.display());
+        let mounted = run(Command::new("fuse-overlayfs").args(["-o", &options]).arg(&volume.path));
         mounted.inspect_err(|why| skip::for_the_kernel(&format!("FUSE: {why}"))).ok().map(|()| volume)
     }
 

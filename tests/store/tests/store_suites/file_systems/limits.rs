@@ -18,6 +18,7 @@ use crate::store::{alone, strict};
 mounting!(fuse:
     a_second_machine_is_locked_out_of_a_shared_volume(),
     a_node_does_not_go_on_in_a_copy_that_replaces_its_directory_beneath_the_mount(),
+    a_writeback_cache_does_not_hide_a_copy_beneath_the_mount(),
 );
 mounting!(ext4: a_node_with_more_segments_than_open_files_reads_them_from_a_cold_cache());
 mounting!(tmpfs: status_names_the_data_that_was_put_aside_when_it_blocks_a_replacement());
@@ -42,8 +43,16 @@ async fn a_second_machine_is_locked_out_of_a_shared_volume() {
 }
 
 async fn a_node_does_not_go_on_in_a_copy_that_replaces_its_directory_beneath_the_mount() {
+    swap_beneath(Volume::shared).await;
+}
+
+async fn a_writeback_cache_does_not_hide_a_copy_beneath_the_mount() {
+    swap_beneath(Volume::with_writeback).await;
+}
+
+async fn swap_beneath(mount: fn(&Path) -> Option<Volume>) {
     let server = TempDir::new().unwrap();
-    let Some(volume) = Volume::shared(server.path()) else { return };
+    let Some(volume) = mount(server.path()) else { return };
     let mut cluster = start_on(&volume, alone()).await;
     let (keys, client) = (Keys::of("b", 500_000), cluster.client(0).once());
     keys.put_all(&client, 0..10, 0).await;
