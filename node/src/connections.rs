@@ -11,6 +11,7 @@
 
 mod connection;
 mod handshake;
+mod write_buffer;
 
 use std::collections::VecDeque;
 use std::io;

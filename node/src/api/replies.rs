@@ -1,14 +1,15 @@
-//! Counts each reply of the client port among the unread ones of its connection, until its last byte has left.
+//! Counts a reply among the unread ones of its connection, until its last byte has left.
 //!
 //! The servers queue the bytes of a body and drop the body at once, so the bytes carry the count. They leave in pieces,
-//! and each piece that the server lets go is progress of the reader.
+//! and each piece that the server lets go is progress of the reader. A refusal has no body, and may quote its request,
+//! so one of its headers carries the count.
 //! Not here: the budgets, and who is dropped (`fairness/clients`).
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use hyper::body::{Frame, SizeHint};
+use hyper::body::{Body as _, Frame, SizeHint};
 use tonic::body::Body;
 use tonic::codegen::{Bytes, http};
 
@@ -20,9 +21,35 @@ const REPLY_BYTES: usize = 8 << 10;
 
 /// Counts `response` for `client`. Memory that was reserved for it must be among its extensions, as an `Arc<ReplyReservation>`.
 pub fn meter(mut response: http::Response<Body>, client: Client) -> http::Response<Body> {
-    let held = response.extensions_mut().remove().unwrap_or_else(|| Arc::new(client.hold(REPLY_BYTES)));
+    if response.body().is_end_stream() {
+        return meter_bodiless(response, &client);
+    }
+    let overhead = overhead_of(response.headers());
+    let held = response.extensions_mut().remove().unwrap_or_else(|| Arc::new(client.hold(overhead)));
+    response.map(|body| Body::new(Metered { body, client, rest: Bytes::new(), held: Some(held), overhead }))
+}
+
+/// Counts `response` only if it has no body.
+pub fn meter_bodiless(mut response: http::Response<Body>, client: &Client) -> http::Response<Body> {
+    if response.body().is_end_stream() {
+        meter_headers(response.headers_mut(), client);
+    }
     response
-        .map(|body| Body::new(Metered { body, client, rest: Bytes::new(), held: Some(held), overhead: REPLY_BYTES }))
+}
+
+fn meter_headers(headers: &mut http::HeaderMap, client: &Client) {
+    let held = Some(Arc::new(client.hold(overhead_of(headers))));
+    let Some(carrier) = headers.values_mut().next() else { return };
+    let piece = Piece { bytes: Bytes::copy_from_slice(carrier.as_bytes()), held };
+    if let Ok(value) = http::HeaderValue::from_maybe_shared(Bytes::from_owner(piece)) {
+        *carrier = value;
+        // The table of HPACK would otherwise keep the value after it has left.
+        carrier.set_sensitive(true);
+    }
+}
+
+fn overhead_of(headers: &http::HeaderMap) -> usize {
+    REPLY_BYTES + headers.values().map(http::HeaderValue::len).sum::<usize>()
 }
 
 struct Metered {
@@ -63,6 +90,13 @@ impl hyper::body::Body for Metered {
             (*rest, *held) = (Bytes::new(), None);
             match ready!(Pin::new(body).poll_frame(cx)) {
                 Some(Ok(frame)) if frame.is_data() => *rest = frame.into_data().unwrap_or_default(),
+                Some(Ok(mut frame)) => {
+                    // The trailers of a call that has succeeded have only its status.
+                    if let Some(trailers) = frame.trailers_mut().filter(|trailers| trailers.len() > 1) {
+                        meter_headers(trailers, client);
+                    }
+                    return Poll::Ready(Some(Ok(frame)));
+                }
                 other => return Poll::Ready(other),
             }
             *held = Some(Arc::new(client.hold(std::mem::take(overhead) + rest.len())));

@@ -12,6 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use super::write_buffer::WriteBuffer;
 use crate::fairness::{Client, Clients};
 use crate::security::{AuthContext, Remote};
 
@@ -49,6 +50,8 @@ pub struct Connection {
     cut: mpsc::Receiver<()>,
     is_cut: bool,
     pub(super) is_http1: bool,
+    /// Only HTTP/2 has one.
+    pub(super) write_buffer: Option<WriteBuffer>,
 }
 
 #[derive(Debug)]
@@ -84,7 +87,7 @@ impl Connection {
         let (sender, cut) = mpsc::channel(1);
         let unadmitted = Arc::new(Semaphore::new(UNADMITTED_MAX));
         let info = ConnectInfo { client: port.open(Arc::clone(&remote), sender.clone()), remote, unadmitted };
-        (Connection { stream, info, _permit: permit, cut, is_cut: false, is_http1: false }, sender)
+        (Connection { stream, info, _permit: permit, cut, is_cut: false, is_http1: false, write_buffer: None }, sender)
     }
 
     /// Whether it came to the client port, and did not send the preface of HTTP/2.
@@ -147,7 +150,12 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.writer(cx)?.poll_write_vectored(cx, bufs)
+        let polled = self.writer(cx)?.poll_write_vectored(cx, bufs);
+        let Connection { write_buffer, info, .. } = self.get_mut();
+        if let Some(buffer) = write_buffer {
+            buffer.on_write(&info.client, bufs, if let Poll::Ready(Ok(written)) = polled { written } else { 0 })?;
+        }
+        polled
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -155,6 +163,7 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.write_buffer.iter_mut().for_each(WriteBuffer::on_flush);
         self.writer(cx)?.poll_flush(cx)
     }
 

@@ -75,6 +75,7 @@ impl Handshaker {
         let (chain, remote) = (stream.chain(), Arc::new(Remote::new(address, stream.has_tls())));
         let (mut connection, cut) = Connection::new(stream, Arc::clone(&remote), permit, &self.clients);
         connection.is_http1 = is_http1;
+        connection.write_buffer = is_http2.then(Default::default);
         // This runs in a task of its own, because the server may be slow to take the connection,
         // and an eviction waits for the task that we are in. The receiver is gone only when the
         // server ends.

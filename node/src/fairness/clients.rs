@@ -22,6 +22,8 @@ pub const WINDOW_BYTES: u32 = 8 << 20;
 /// Reads are refused while the port has so many bytes of unread replies. What cannot be refused may take as much
 /// again, and so may the unread requests.
 pub(super) const BUDGET_BYTES: usize = 256 << 20;
+/// The same for a port that counts only its refusals.
+const REFUSALS_BUDGET_BYTES: usize = 16 << 20;
 /// The same for the unary calls of one connection.
 pub(super) const CONNECTION_BYTES_MAX: usize = 32 << 20;
 /// A connection with less than this is no cause of a shortage.
@@ -51,6 +53,7 @@ pub struct Clients(Arc<Port>);
 #[derive(Debug)]
 struct Port {
     began: Instant,
+    budget_bytes: usize,
     /// How many connections users may have together.
     seats_max: AtomicUsize,
     replies: AtomicUsize,
@@ -105,9 +108,21 @@ pub struct Unread(Client);
 
 impl Default for Clients {
     fn default() -> Clients {
+        Clients::new(BUDGET_BYTES)
+    }
+}
+
+impl Clients {
+    /// The connections of the port for peers, or of that for administrators.
+    pub fn without_users() -> Clients {
+        Clients::new(REFUSALS_BUDGET_BYTES)
+    }
+
+    fn new(budget_bytes: usize) -> Clients {
         let (replies, requests, open, dropped) = Default::default();
         Clients(Arc::new(Port {
             began: Instant::now(),
+            budget_bytes,
             seats_max: usize::MAX.into(),
             replies,
             requests,
@@ -115,9 +130,7 @@ impl Default for Clients {
             dropped,
         }))
     }
-}
 
-impl Clients {
     /// Sets how many connections users may have together.
     pub fn limit(&self, seats_max: usize) {
         self.0.seats_max.store(seats_max, Relaxed);
@@ -283,15 +296,15 @@ impl Client {
 
     /// The same without the limit of the connection, because a session reads fewer requests instead.
     pub fn reserve(&self, bytes: usize) -> Result<ReplyReservation, String> {
-        let port = &self.0.port;
-        if port.0.replies.load(Relaxed) >= BUDGET_BYTES && self.replies() + bytes > FEW_BYTES {
+        let (port, budget_bytes) = (&self.0.port, self.budget_bytes());
+        if port.0.replies.load(Relaxed) >= budget_bytes && self.replies() + bytes > FEW_BYTES {
             let now_ms = port.now_ms();
             let may_close = |other: &Client, sums: &Sums<'_>| {
                 let [ours, theirs] = [self, other].map(|client| sums.get(client.user()).copied().unwrap_or(0));
                 theirs > 2 * ours || (theirs >= ours && other.wastes_memory(now_ms))
             };
-            if self.0.is_closed.load(Relaxed) || !port.shed(Client::replies, BUDGET_BYTES, may_close) {
-                let mebibytes = BUDGET_BYTES >> 20;
+            if self.0.is_closed.load(Relaxed) || !port.shed(Client::replies, budget_bytes, may_close) {
+                let mebibytes = budget_bytes >> 20;
                 return Err(format!("this node holds {mebibytes} MiB of unread replies; try again in a second"));
             }
         }
@@ -300,14 +313,15 @@ impl Client {
 
     /// Counts a reply that cannot be refused.
     pub fn hold(&self, bytes: usize) -> ReplyReservation {
-        if self.0.port.0.replies.load(Relaxed) >= 2 * BUDGET_BYTES {
+        let budget_bytes = self.budget_bytes();
+        if self.0.port.0.replies.load(Relaxed) >= 2 * budget_bytes {
             // A single reply may be larger than the budget, and is left alone while it is being read.
             let now_ms = self.0.port.now_ms();
             let may_close = |other: &Client, sums: &Sums<'_>| {
                 let rest = sums.values().sum::<usize>().saturating_sub(other.replies());
-                other.wastes_memory(now_ms) || (rest >= BUDGET_BYTES && other.replies() > FEW_BYTES)
+                other.wastes_memory(now_ms) || (rest >= budget_bytes && other.replies() > FEW_BYTES)
             };
-            self.0.port.shed(Client::replies, 2 * BUDGET_BYTES, may_close);
+            self.0.port.shed(Client::replies, 2 * budget_bytes, may_close);
         }
         self.0.port.0.replies.fetch_add(bytes, Relaxed);
         // Order: the time comes first, or a connection that was idle would look stalled for a moment.
@@ -339,12 +353,12 @@ impl Client {
         }
         let bytes = bytes.min((WINDOW_BYTES as usize).saturating_sub(requests(self)));
         // Order: the port's sum grows first and shrinks last, so that it never falls below 0.
-        let is_over = port.0.requests.fetch_add(bytes, Relaxed) >= BUDGET_BYTES;
+        let is_over = port.0.requests.fetch_add(bytes, Relaxed) >= self.budget_bytes();
         self.0.requests.fetch_add(bytes, Relaxed);
         if self.0.blocked.load(Relaxed) == 0 {
             self.consumed(usize::MAX);
         } else if is_over {
-            port.shed(requests, BUDGET_BYTES, |_, _| true);
+            port.shed(requests, self.budget_bytes(), |_, _| true);
         }
     }
 
@@ -370,6 +384,10 @@ impl Client {
             |progress_ms: Arc<AtomicU64>| now_ms.saturating_sub(progress_ms.load(Relaxed)) >= ABANDONED_MS;
         self.is_stalled(now_ms, STALLED_MS.1)
             || lock(&self.0.large_replies).iter().filter_map(Weak::upgrade).any(is_abandoned)
+    }
+
+    fn budget_bytes(&self) -> usize {
+        self.0.port.0.budget_bytes
     }
 
     fn user(&self) -> &str {

@@ -16,7 +16,7 @@ use super::ServeError;
 use crate::api::guard::Guard;
 use crate::api::http_api::{HttpApi, ProtocolDetector};
 use crate::connections;
-use crate::fairness::WINDOW_BYTES;
+use crate::fairness::{Clients, WINDOW_BYTES};
 use crate::security::{PortKind, Security};
 
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -49,7 +49,7 @@ where
     }
     let service = ProtocolDetector::new(Guard::new(service, security.clone(), port), http_api.clone());
     let (mut http1, mut closing) = (JoinSet::new(), closed.clone());
-    let clients = http_api.as_ref().map(HttpApi::clients).unwrap_or_default();
+    let clients = http_api.as_ref().map_or_else(Clients::without_users, HttpApi::clients);
     let http2 = connections::accept(listener, connections_max, security, port, clients).filter_map(|accepted| {
         while http1.try_join_next().is_some() {}
         match (accepted, &http_api) {

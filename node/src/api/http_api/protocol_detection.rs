@@ -48,10 +48,13 @@ where
     }
 
     fn call(&mut self, request: Request) -> Self::Future {
-        let Some((http_api, connection)) = self.http_api.as_mut().zip(request.extensions().get::<ConnectInfo>()) else {
-            return self.grpc.call(request);
-        };
+        let Some(connection) = request.extensions().get::<ConnectInfo>() else { return self.grpc.call(request) };
         let client = connection.client.clone();
+        let Some(http_api) = &mut self.http_api else {
+            // On this port, only peers and administrators get replies of any size, but a stranger gets refusals.
+            let response = self.grpc.call(request);
+            return Box::pin(async move { Ok(replies::meter_bodiless(response.await?, &client)) });
+        };
         if is_grpc(&request) {
             // A session counts for itself, because it may stop reading after it has read all.
             let is_session = request.uri().path().ends_with("/Session");

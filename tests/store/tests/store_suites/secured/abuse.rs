@@ -1,22 +1,30 @@
 //! What unauthenticated callers and curious users can still try.
 
+use std::net::SocketAddr;
+
 use driftkv_client::v1::{ErrorCode, ListRequest};
 use driftkv_client::{GetOptions, MapUpdate, PutOptions};
 use driftkv_harness::cluster::keyring::Keyring;
-use driftkv_harness::cluster::{Cluster, SOON};
+use driftkv_harness::cluster::{Cluster, SOON, within};
 use driftkv_operator::spec::SecurityMode::Required;
 use driftkv_proto::error::from_status;
 use driftkv_proto::security::folder::{CERTIFICATE, KEY};
 use driftkv_proto::security::tls::{self, Tls};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
 use super::{calls, one_node, spec};
 
 /// The greeting of HTTP/2 with empty settings.
 const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+/// The kinds and flags of its frames (RFC 9113, 6.2 and 6.10).
+const HEADERS: u8 = 1;
+const CONTINUATION: u8 = 9;
+const END_STREAM: u8 = 1;
+const END_HEADERS: u8 = 4;
+const FRAME_BYTES_MAX: usize = 16 << 10;
 
 async fn is_closed_soon(stream: &mut (impl AsyncRead + Unpin)) -> bool {
     timeout(SOON / 6, stream.read_to_end(&mut Vec::new())).await.is_ok()
@@ -91,6 +99,72 @@ async fn a_connection_has_few_half_sent_calls_without_a_token() {
     }
     let refusal = from_status(&calls::half_sent(&channel, "/driftkv.v1.Kv/Put").await.unwrap(), true);
     assert_eq!((refusal.code, refusal.maybe_applied), (ErrorCode::Unauthenticated, true));
+}
+
+/// Sends checks of health whose refusals quote an encoding of `bytes`, and reads nothing.
+async fn leave_refusals_unread(address: SocketAddr, count: u32, bytes: usize) -> TcpStream {
+    let encoding = "a".repeat(bytes);
+    let headers = [
+        (":method", "POST"),
+        (":scheme", "http"),
+        (":path", "/grpc.health.v1.Health/Check"),
+        ("content-type", "application/grpc"),
+        ("grpc-encoding", &encoding),
+    ];
+    let mut block = Vec::new();
+    for (name, value) in headers {
+        // This is a literal of HPACK (RFC 7541, 6.2.2), whose lengths go on as varints from 127.
+        block.extend([&[0, name.len() as u8], name.as_bytes(), &[value.len().min(127) as u8]].concat());
+        if let Some(rest) = value.len().checked_sub(127) {
+            prost::encode_length_delimiter(rest, &mut block).unwrap();
+        }
+        block.extend(value.as_bytes());
+    }
+    let mut sent = GREETING.to_vec();
+    for stream in (1..2 * count).step_by(2) {
+        for (index, part) in block.chunks(FRAME_BYTES_MAX).enumerate() {
+            let (kind, flags) = if index == 0 { (HEADERS, END_STREAM) } else { (CONTINUATION, 0) };
+            let flags = if part.len() < FRAME_BYTES_MAX { flags | END_HEADERS } else { flags };
+            sent.extend(
+                [&(part.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), part].concat(),
+            );
+        }
+    }
+    let socket = TcpSocket::new_v4().unwrap();
+    // The system would otherwise let this buffer grow until it holds all refusals.
+    socket.set_recv_buffer_size(64 << 10).unwrap();
+    let mut stream = socket.connect(address).await.unwrap();
+    // The node may stop reading, or close the connection.
+    let _ = timeout(SOON / 6, stream.write_all(&sent)).await;
+    stream
+}
+
+#[tokio::test]
+async fn refusals_that_a_stranger_leaves_unread_count_against_the_budget_of_their_port() {
+    let keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
+    let unread_bytes = async || {
+        let users = cluster.nodes[0].status().await.unwrap().clients.unwrap().users;
+        users.iter().map(|user| user.unread_bytes).sum::<u64>()
+    };
+    // The server queues refusals that need two frames, and encodes smaller ones into its buffer.
+    let mut queued = leave_refusals_unread(cluster.nodes[0].client, 300, 30_000).await;
+    within(SOON / 6, "queued refusals count", async || (unread_bytes().await > 4 << 20).then_some(())).await;
+    let read = tokio::spawn(async move { queued.read_to_end(&mut Vec::new()).await });
+    within(SOON / 6, "they are read", async || (unread_bytes().await == 0).then_some(())).await;
+    assert!(!read.is_finished(), "the connection was closed");
+    let _buffered = leave_refusals_unread(cluster.nodes[0].client, 1_000, 15_000).await;
+    within(SOON / 6, "buffered refusals count", async || (unread_bytes().await > 4 << 20).then_some(())).await;
+
+    let mut endless = leave_refusals_unread(cluster.nodes[0].client, 3_000, 15_000).await;
+    assert!(is_closed_soon(&mut endless).await);
+
+    let mut strangers = Vec::new();
+    for _ in 0..5 {
+        strangers.push(leave_refusals_unread(cluster.nodes[0].admin, 1_000, 15_000).await);
+    }
+    let mut closed: FuturesUnordered<_> = strangers.iter_mut().map(is_closed_soon).collect();
+    assert_eq!(closed.next().await, Some(true));
 }
 
 #[tokio::test]
