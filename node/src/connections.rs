@@ -5,12 +5,13 @@
 //! system has no file left, accepting pauses and does not spin. A new connection must finish the handshake within
 //! 10 seconds, or it is closed. It is closed at once if another connection needs its place. A
 //! connection that has finished the handshake may stay idle. Under `Required`, it counts as silent until a call other
-//! than health is accepted, and a port keeps at most 1,024 silent ones.
+//! than health is accepted, and a port keeps at most 1,024 silent ones, which `probation` keeps small.
 //! Not here: whose a connection is (`fairness`), what it may ask (`api`), and how dead connections are found, which is
 //! HTTP/2's keepalive (`server`).
 
 mod connection;
 mod handshake;
+mod probation;
 mod write_buffer;
 
 use std::collections::VecDeque;

@@ -22,7 +22,7 @@ const REPLY_BYTES: usize = 8 << 10;
 /// Counts `response` for `client`. Memory that was reserved for it must be among its extensions, as an `Arc<ReplyReservation>`.
 pub fn meter(mut response: http::Response<Body>, client: Client) -> http::Response<Body> {
     if response.body().is_end_stream() {
-        return meter_bodiless(response, &client);
+        return meter_bodiless(response, client);
     }
     let overhead = overhead_of(response.headers());
     let held = response.extensions_mut().remove().unwrap_or_else(|| Arc::new(client.hold(overhead)));
@@ -30,9 +30,9 @@ pub fn meter(mut response: http::Response<Body>, client: Client) -> http::Respon
 }
 
 /// Counts `response` only if it has no body.
-pub fn meter_bodiless(mut response: http::Response<Body>, client: &Client) -> http::Response<Body> {
+pub fn meter_bodiless(mut response: http::Response<Body>, client: Client) -> http::Response<Body> {
     if response.body().is_end_stream() {
-        meter_headers(response.headers_mut(), client);
+        meter_headers(response.headers_mut(), &client);
     }
     response
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -12,6 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use super::probation::Probation;
 use super::write_buffer::WriteBuffer;
 use crate::fairness::{Client, Clients};
 use crate::security::{AuthContext, Remote};
@@ -52,6 +53,8 @@ pub struct Connection {
     pub(super) is_http1: bool,
     /// Only HTTP/2 has one.
     pub(super) write_buffer: Option<WriteBuffer>,
+    /// Only HTTP/2 under `Required` has one, until it has a user.
+    pub(super) probation: Option<Probation>,
 }
 
 #[derive(Debug)]
@@ -67,6 +70,17 @@ pub(super) enum Stream {
 impl Stream {
     pub(super) fn has_tls(&self) -> bool {
         matches!(self, Stream::Tls { .. })
+    }
+
+    fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        match self {
+            Stream::Clear(stream) => Pin::new(stream).poll_read(cx, buf),
+            Stream::Tls { stream, unread } if unread.is_empty() => Pin::new(stream).poll_read(cx, buf),
+            Stream::Tls { unread, .. } => {
+                buf.put_slice(unread.drain(..unread.len().min(buf.remaining())).as_slice());
+                Poll::Ready(Ok(()))
+            }
+        }
     }
 
     /// The certificates that the caller has shown.
@@ -87,7 +101,19 @@ impl Connection {
         let (sender, cut) = mpsc::channel(1);
         let unadmitted = Arc::new(Semaphore::new(UNADMITTED_MAX));
         let info = ConnectInfo { client: port.open(Arc::clone(&remote), sender.clone()), remote, unadmitted };
-        (Connection { stream, info, _permit: permit, cut, is_cut: false, is_http1: false, write_buffer: None }, sender)
+        (
+            Connection {
+                stream,
+                info,
+                _permit: permit,
+                cut,
+                is_cut: false,
+                is_http1: false,
+                write_buffer: None,
+                probation: None,
+            },
+            sender,
+        )
     }
 
     /// Whether it came to the client port, and did not send the preface of HTTP/2.
@@ -126,17 +152,21 @@ impl Connected for Connection {
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.check_cut(cx)?;
+        let Connection { stream, info, probation, .. } = self.get_mut();
+        probation.take_if(|_| info.client.has_user());
         let before = buf.filled().len();
-        let read = match &mut self.stream {
-            Stream::Clear(stream) => Pin::new(stream).poll_read(cx, buf),
-            Stream::Tls { stream, unread } if unread.is_empty() => Pin::new(stream).poll_read(cx, buf),
-            Stream::Tls { unread, .. } => {
-                buf.put_slice(unread.drain(..unread.len().min(buf.remaining())).as_slice());
-                Poll::Ready(Ok(()))
-            }
-        };
-        self.info.client.received(buf.filled().len() - before);
-        read
+        if let Some(probation) = probation {
+            let bytes = ready!(probation.poll_step(cx, &info.client))?.min(buf.remaining());
+            let mut step = ReadBuf::new(buf.initialize_unfilled_to(bytes));
+            ready!(stream.poll_read(cx, &mut step))?;
+            let read = step.filled().len();
+            probation.on_read(read);
+            buf.advance(read);
+        } else {
+            ready!(stream.poll_read(cx, buf))?;
+        }
+        info.client.received(buf.filled().len() - before);
+        Poll::Ready(Ok(()))
     }
 }
 

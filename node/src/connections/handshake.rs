@@ -75,12 +75,13 @@ impl Handshaker {
         let (chain, remote) = (stream.chain(), Arc::new(Remote::new(address, stream.has_tls())));
         let (mut connection, cut) = Connection::new(stream, Arc::clone(&remote), permit, &self.clients);
         connection.is_http1 = is_http1;
+        let is_required = self.security.as_ref().is_some_and(Security::is_required);
         connection.write_buffer = is_http2.then(Default::default);
+        connection.probation = (is_http2 && is_required).then(Default::default);
         // This runs in a task of its own, because the server may be slow to take the connection,
         // and an eviction waits for the task that we are in. The receiver is gone only when the
         // server ends.
         tokio::spawn(async move { self.to.send(Ok(connection)).await });
-        let is_required = self.security.as_ref().is_some_and(Security::is_required);
         let has_users = self.security.is_some() && self.port.is_for_users();
         if let Some(security) = self.security
             && self.port == PortKind::Peer

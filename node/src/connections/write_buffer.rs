@@ -19,6 +19,7 @@ pub(super) struct WriteBuffer {
     written: usize,
     has_payload: bool,
     capacity: usize,
+    /// It never makes progress, so its connection is among the first to go when memory is short.
     held: Option<ReplyReservation>,
 }
 
@@ -36,7 +37,6 @@ impl WriteBuffer {
         }
         self.has_payload |= offered.len() > 1;
         self.written += written;
-        self.held.iter().filter(|_| written > 0).for_each(ReplyReservation::note_progress);
         Ok(())
     }
 

@@ -22,8 +22,8 @@ pub const WINDOW_BYTES: u32 = 8 << 20;
 /// Reads are refused while the port has so many bytes of unread replies. What cannot be refused may take as much
 /// again, and so may the unread requests.
 pub(super) const BUDGET_BYTES: usize = 256 << 20;
-/// The same for a port that counts only its refusals.
-const REFUSALS_BUDGET_BYTES: usize = 16 << 20;
+/// The same for a port that counts only the replies that strangers can get.
+const STRANGERS_BUDGET_BYTES: usize = 16 << 20;
 /// The same for the unary calls of one connection.
 pub(super) const CONNECTION_BYTES_MAX: usize = 32 << 20;
 /// A connection with less than this is no cause of a shortage.
@@ -115,7 +115,7 @@ impl Default for Clients {
 impl Clients {
     /// The connections of the port for peers, or of that for administrators.
     pub fn without_users() -> Clients {
-        Clients::new(REFUSALS_BUDGET_BYTES)
+        Clients::new(STRANGERS_BUDGET_BYTES)
     }
 
     fn new(budget_bytes: usize) -> Clients {
@@ -301,7 +301,8 @@ impl Client {
             let now_ms = port.now_ms();
             let may_close = |other: &Client, sums: &Sums<'_>| {
                 let [ours, theirs] = [self, other].map(|client| sums.get(client.user()).copied().unwrap_or(0));
-                theirs > 2 * ours || (theirs >= ours && other.wastes_memory(now_ms))
+                let is_stranger = self.has_user() && !other.has_user();
+                is_stranger || theirs > 2 * ours || (theirs >= ours && other.wastes_memory(now_ms))
             };
             if self.0.is_closed.load(Relaxed) || !port.shed(Client::replies, budget_bytes, may_close) {
                 let mebibytes = budget_bytes >> 20;
@@ -398,7 +399,13 @@ impl Client {
         self.0.user.get().iter().count()
     }
 
-    fn replies(&self) -> usize {
+    /// Whether a call of it was accepted on a secured node.
+    pub fn has_user(&self) -> bool {
+        self.seats() > 0
+    }
+
+    /// How many bytes of replies it has not read.
+    pub fn replies(&self) -> usize {
         self.0.replies.load(Relaxed)
     }
 }

@@ -13,9 +13,13 @@ use crate::security::Remote;
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A connection, and what tells that it was cut.
-fn connect(port: &Clients, user: &str) -> Result<(Client, mpsc::Receiver<()>), String> {
+fn open(port: &Clients) -> (Client, mpsc::Receiver<()>) {
     let (cut, was_cut) = mpsc::channel(1);
-    let client = port.open(Arc::new(Remote::new(([127, 0, 0, 1], 1).into(), true)), cut);
+    (port.open(Arc::new(Remote::new(([127, 0, 0, 1], 1).into(), true)), cut), was_cut)
+}
+
+fn connect(port: &Clients, user: &str) -> Result<(Client, mpsc::Receiver<()>), String> {
+    let (client, was_cut) = open(port);
     client.seat(&user.into()).map(|()| (client, was_cut))
 }
 
@@ -141,4 +145,13 @@ async fn a_newcomer_waits_for_one_turn_of_a_user_with_a_long_queue() {
     assert!(turns.take(&"greedy".into()).await.unwrap_err().contains("256 listings waiting"));
     drop(turns.take(&"modest".into()).await.unwrap());
     assert_eq!(began.elapsed().as_secs(), 2);
+}
+
+#[tokio::test]
+async fn the_replies_of_a_stranger_give_way_to_the_administrator() {
+    let port = Clients::default();
+    let (stranger, cut) = open(&port);
+    let _held = stranger.hold(BUDGET_BYTES);
+    connect(&port, "").unwrap().0.reserve(1 << 20).unwrap();
+    assert_eq!(cut.len(), 1);
 }

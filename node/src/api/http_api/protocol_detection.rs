@@ -13,6 +13,7 @@ use tonic::codegen::{BoxFuture, Service, http};
 
 use super::HttpApi;
 use super::http1::LINGER;
+use crate::api::health::is_health;
 use crate::api::replies;
 use crate::connections::ConnectInfo;
 use crate::fairness::{Client, Unread};
@@ -51,9 +52,10 @@ where
         let Some(connection) = request.extensions().get::<ConnectInfo>() else { return self.grpc.call(request) };
         let client = connection.client.clone();
         let Some(http_api) = &mut self.http_api else {
-            // On this port, only peers and administrators get replies of any size, but a stranger gets refusals.
+            // This port counts only what a stranger can get, so that it never drops a peer for its frames.
+            let meter = if is_health(request.uri().path()) { replies::meter } else { replies::meter_bodiless };
             let response = self.grpc.call(request);
-            return Box::pin(async move { Ok(replies::meter_bodiless(response.await?, &client)) });
+            return Box::pin(async move { Ok(meter(response.await?, client)) });
         };
         if is_grpc(&request) {
             // A session counts for itself, because it may stop reading after it has read all.

@@ -6,14 +6,16 @@ use driftkv_client::v1::{ErrorCode, ListRequest};
 use driftkv_client::{GetOptions, MapUpdate, PutOptions};
 use driftkv_harness::cluster::keyring::Keyring;
 use driftkv_harness::cluster::{Cluster, SOON, within};
-use driftkv_operator::spec::SecurityMode::Required;
+use driftkv_operator::spec::SecurityMode::{Optional, Required};
 use driftkv_proto::error::from_status;
 use driftkv_proto::security::folder::{CERTIFICATE, KEY};
 use driftkv_proto::security::tls::{self, Tls};
+use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
+use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use super::{calls, one_node, spec};
 
@@ -131,8 +133,8 @@ async fn leave_refusals_unread(address: SocketAddr, count: u32, bytes: usize) ->
         }
     }
     let socket = TcpSocket::new_v4().unwrap();
-    // The system would otherwise let this buffer grow until it holds all refusals.
-    socket.set_recv_buffer_size(64 << 10).unwrap();
+    // The system would otherwise let these buffers grow until they hold all calls and refusals.
+    socket.set_recv_buffer_size(64 << 10).and_then(|()| socket.set_send_buffer_size(64 << 10)).unwrap();
     let mut stream = socket.connect(address).await.unwrap();
     // The node may stop reading, or close the connection.
     let _ = timeout(SOON / 6, stream.write_all(&sent)).await;
@@ -141,7 +143,7 @@ async fn leave_refusals_unread(address: SocketAddr, count: u32, bytes: usize) ->
 
 #[tokio::test]
 async fn refusals_that_a_stranger_leaves_unread_count_against_the_budget_of_their_port() {
-    let keyring = Keyring::new(spec(Required));
+    let keyring = Keyring::new(spec(Optional));
     let cluster = Cluster::start(keyring.secure(one_node())).await;
     let unread_bytes = async || {
         let users = cluster.nodes[0].status().await.unwrap().clients.unwrap().users;
@@ -165,6 +167,20 @@ async fn refusals_that_a_stranger_leaves_unread_count_against_the_budget_of_thei
     }
     let mut closed: FuturesUnordered<_> = strangers.iter_mut().map(is_closed_soon).collect();
     assert_eq!(closed.next().await, Some(true));
+}
+
+#[tokio::test]
+async fn a_connection_without_an_accepted_call_ends_when_its_replies_pile_up() {
+    let keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
+    for port in [cluster.nodes[0].client, cluster.nodes[0].admin] {
+        assert!(is_closed_soon(&mut leave_refusals_unread(port, 1_500, 15_000).await).await);
+    }
+    let channel = calls::channel(cluster.nodes[0].client, None);
+    let check = || async { HealthClient::new(channel.clone()).check(HealthCheckRequest::default()).await };
+    for _ in 0..100 {
+        try_join_all((0..10).map(|_| check())).await.unwrap();
+    }
 }
 
 #[tokio::test]
