@@ -26,6 +26,7 @@ const WATCHES_MAX: usize = 1_024;
 /// The calls of the admin port that change nothing and show no value or name of a key or bucket. All others are audited.
 const UNAUDITED: [&str; 7] =
     ["GetLayout", "GetLayouts", "Status", "Digest", "Digests", "GetFaults", "ServerReflectionInfo"];
+const ENCODING: http::HeaderName = http::HeaderName::from_static("grpc-encoding");
 
 type Response = http::Response<Body>;
 
@@ -91,14 +92,22 @@ where
             let Ok(place) = Arc::clone(&self.watches).try_acquire_owned() else {
                 return refuse(status::overloaded(format!("this port has {WATCHES_MAX} watches of health open")));
             };
-            let response = self.service.call(request);
+            let response = self.service.call(without_headers(request));
             return Box::pin(async move { response.await.map(|response| replies::tie(response, place)) });
         } else {
             let refusal = status::overloaded("too many checks of health on this connection are half sent".to_owned());
-            return wait_in(places_of(&request), refusal, self.service.call(request));
+            return wait_in(places_of(&request), refusal, self.service.call(without_headers(request)));
         }
         Box::pin(self.service.call(request))
     }
+}
+
+/// A call of health keeps its headers while it waits for its message, and many small ones take 25 times their bytes.
+/// It needs only its encoding.
+fn without_headers(mut request: http::Request<Body>) -> http::Request<Body> {
+    let encoding = std::mem::take(request.headers_mut()).remove(ENCODING);
+    request.headers_mut().extend(encoding.map(|encoding| (ENCODING, encoding)));
+    request
 }
 
 fn places_of(request: &http::Request<Body>) -> Option<Arc<Semaphore>> {

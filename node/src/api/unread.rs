@@ -39,11 +39,14 @@ pub fn retry_field(path: &str) -> Option<usize> {
 
 /// The answer that refuses `request`.
 pub async fn refuse(refusal: Status, request: http::Request<Body>) -> http::Response<Body> {
-    let (head, body) = request.into_parts();
-    let may_be_retry = match retry_field(head.uri.path()) {
-        Some(_) if is_repeated(&head.headers) => true,
+    let (path, is_repeated) = (request.uri().path(), is_repeated(request.headers()));
+    let (field, is_session) = (retry_field(path), path.ends_with("/Session"));
+    // The headers must take no memory while the body is awaited.
+    let body = request.into_body();
+    let may_be_retry = match field {
+        Some(_) if is_repeated => true,
         Some(field) => tokio::time::timeout(SKIM_TIMEOUT, skim(body, field)).await != Ok(Some(false)),
-        None => head.uri.path().ends_with("/Session") && is_repeated(&head.headers),
+        None => is_session && is_repeated,
     };
     if may_be_retry { of_retry(&refusal) } else { refusal }.into_http()
 }

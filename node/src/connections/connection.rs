@@ -17,7 +17,7 @@ use super::write_buffer::WriteBuffer;
 use crate::fairness::{Client, Clients};
 use crate::security::{AuthContext, Remote};
 
-/// Each waiting call holds its headers. So many take less than the bytes that a connection may buffer anyway.
+/// Each waiting call may hold a long address. So many take less than the bytes that a connection may buffer anyway.
 const UNADMITTED_MAX: usize = 16;
 
 /// What every request knows about its connection.

@@ -23,7 +23,7 @@ impl Probation {
     /// How many bytes may be read now. Errors: the connection must end.
     pub(super) fn poll_step(&mut self, cx: &mut Context<'_>, client: &Client) -> Poll<io::Result<usize>> {
         if client.replies() > UNREAD_BYTES_MAX {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+            return Poll::Ready(Err(client.cut_for_memory()));
         }
         if self.step_bytes >= STEP_BYTES {
             self.step_bytes = 0;

@@ -30,7 +30,7 @@ impl WriteBuffer {
         let length = self.written + offered.first().map_or(0, |rest| rest.len());
         if !self.has_payload && length > self.capacity.max(UNCOUNTED_BYTES_MAX) {
             if length > BYTES_MAX {
-                return Err(io::ErrorKind::ConnectionAborted.into());
+                return Err(client.cut_for_memory());
             }
             self.capacity = length.next_power_of_two();
             self.held = Some(client.hold(self.capacity));

@@ -6,6 +6,7 @@
 //! used up.
 
 use std::collections::{BTreeMap, HashMap};
+use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -278,6 +279,12 @@ impl Client {
         }
         open.seated += usize::from(!self.0.is_closed.load(Relaxed) && self.0.user.set(Arc::clone(user)).is_ok());
         Ok(())
+    }
+
+    /// Ends the connection, because it alone holds too much. Its socket must fail with the returned error.
+    pub fn cut_for_memory(&self) -> io::Error {
+        lock(&self.0.port.0.open).cut(self, Reason::Memory);
+        io::ErrorKind::ConnectionAborted.into()
     }
 
     /// The connection has ended.

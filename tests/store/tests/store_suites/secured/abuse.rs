@@ -6,6 +6,7 @@ use driftkv_client::v1::{ErrorCode, ListRequest};
 use driftkv_client::{GetOptions, MapUpdate, PutOptions};
 use driftkv_harness::cluster::keyring::Keyring;
 use driftkv_harness::cluster::{Cluster, SOON, within};
+use driftkv_harness::usage::Usage;
 use driftkv_operator::spec::SecurityMode::{Optional, Required};
 use driftkv_proto::error::from_status;
 use driftkv_proto::security::folder::{CERTIFICATE, KEY};
@@ -94,13 +95,29 @@ async fn a_connection_has_few_half_sent_calls_without_a_token() {
     let tls = Tls::new(tls::roots(&keyring.current.ca_pem()).unwrap(), None).unwrap();
     let channel = calls::channel(cluster.nodes[0].client, Some(tls));
     let mut checks: FuturesUnordered<_> =
-        (0..100).map(|_| calls::half_sent(&channel, "/grpc.health.v1.Health/Check")).collect();
+        (0..100).map(|_| calls::half_sent(&channel, "/grpc.health.v1.Health/Check", 0)).collect();
     while checks.len() > 16 {
         let refusal = checks.next().await.flatten().unwrap();
         assert!(refusal.message().contains("half sent"), "{refusal}");
     }
-    let refusal = from_status(&calls::half_sent(&channel, "/driftkv.v1.Kv/Put").await.unwrap(), true);
+    let refusal = from_status(&calls::half_sent(&channel, "/driftkv.v1.Kv/Put", 0).await.unwrap(), true);
     assert_eq!((refusal.code, refusal.maybe_applied), (ErrorCode::Unauthenticated, true));
+}
+
+#[tokio::test]
+async fn half_sent_calls_of_health_do_not_keep_their_headers() {
+    let keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
+    let node = &cluster.nodes[0];
+    let channels = [(); 2].map(|()| calls::channel(node.client, None));
+    let before = Usage::read(node.pid()).resident_bytes;
+    // The one that is refused shows that the port has all others.
+    let watch = |channel| calls::half_sent(channel, "/grpc.health.v1.Health/Watch", 900);
+    let mut watches: FuturesUnordered<_> = channels.iter().cycle().take(1_025).map(watch).collect();
+    let refusal = watches.next().await.flatten().unwrap();
+    assert!(refusal.message().contains("watches of health"), "{refusal}");
+    let grown = Usage::read(node.pid()).resident_bytes.saturating_sub(before);
+    assert!(grown < 48 << 20, "the node has grown by {grown} bytes");
 }
 
 /// Sends checks of health whose refusals quote an encoding of `bytes`, and reads nothing.

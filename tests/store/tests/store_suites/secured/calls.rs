@@ -13,6 +13,7 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::{BoxFuture, Service};
+use tonic::metadata::AsciiMetadataKey;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};
 use tonic_reflection::pb::v1::{ServerReflectionRequest, server_reflection_request::MessageRequest};
@@ -208,11 +209,15 @@ impl Row {
     }
 }
 
-/// Begins a call without a token, and never sends its request. Returns how it ends.
-pub async fn half_sent(channel: &Channel, path: &str) -> Option<Status> {
+/// Begins a call with so many empty headers and without a token, and never sends its request. Returns how it ends.
+pub async fn half_sent(channel: &Channel, path: &str, headers: usize) -> Option<Status> {
+    let mut request = Request::new(tokio_stream::pending());
+    for number in 0..headers {
+        request.metadata_mut().insert(format!("{number:x}").parse::<AsciiMetadataKey>().unwrap(), "".parse().unwrap());
+    }
     let mut grpc = tonic::client::Grpc::new(channel.clone());
     grpc.ready().await.unwrap();
-    grpc.streaming(Request::new(tokio_stream::pending()), path.parse().unwrap(), Raw).await.err()
+    grpc.streaming(request, path.parse().unwrap(), Raw).await.err()
 }
 
 struct Dial(Tls, SocketAddr);
