@@ -153,8 +153,8 @@ async fn leave_refusals_unread(address: SocketAddr, count: u32, bytes: usize) ->
     // The system would otherwise let these buffers grow until they hold all calls and refusals.
     socket.set_recv_buffer_size(64 << 10).and_then(|()| socket.set_send_buffer_size(64 << 10)).unwrap();
     let mut stream = socket.connect(address).await.unwrap();
-    // The node may stop reading, or close the connection.
-    let _ = timeout(SOON / 6, stream.write_all(&sent)).await;
+    // The node may close the connection.
+    let _ = timeout(SOON, stream.write_all(&sent)).await.expect("the node reads or closes");
     stream
 }
 
