@@ -1,6 +1,6 @@
 //! Tries the whole product on a real Kubernetes, as a user would.
 //! Run it with `make e2e`, or with `make e2e ONLY=word` for the scenarios whose names contain the
-//! word.
+//! word. With `--list`, the program only prints the names of the chosen scenarios.
 //! Every scenario has a namespace of its own, which enforces the pod security level `restricted`.
 //! It prints how long things took, but only a missed deadline fails it.
 //!
@@ -50,6 +50,10 @@ fn main() -> ExitCode {
             "No scenario has one of the words {words:?} in its name. tests/kubernetes/tests/e2e/scenarios.rs lists them."
         );
         return ExitCode::FAILURE;
+    }
+    if std::env::args().any(|word| word == "--list") {
+        alone.iter().chain(&beside).for_each(|(name, _)| println!("{name}"));
+        return ExitCode::SUCCESS;
     }
     let jobs = std::env::var("E2E_JOBS").map_or(JOBS, |jobs| jobs.parse().expect("E2E_JOBS is a number"));
     println!("{}", kube::version());
