@@ -167,6 +167,11 @@ fn a_node_that_has_lost_a_pending_key_ends_no_wait_for_it() {
 }
 
 #[test]
+fn watchers_are_judged_although_a_member_leaves_after_the_regions_agree() {
+    assert_eq!(check(73591, Mode::Regions).err(), None);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     for (seed, mode) in (0..7).zip([Mode::Regions; 2].into_iter().chain([Mode::Members; 5])) {
         let options = Options { is_traced: true, mode, ..Options::default() };

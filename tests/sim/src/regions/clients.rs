@@ -297,8 +297,8 @@ impl Clients {
     /// so a sloppy read within the first two waits gives it two more.
     pub fn judge_watchers(&mut self, world: &mut World) {
         let (began, patience_ms, mut shown, mut look_at) = (world.now, 2 * u64::from(WAIT_MS), None, world.now);
-        let node = world.any_member(world.wanted()[0]);
-        let mut token = 0;
+        let cluster = world.wanted()[0];
+        let (mut node, mut token) = (world.any_member(cluster), 0);
         while world.advance() {
             if let Some((_, Answer::Reply(Ok(reply)))) = world.answers.iter().find(|(to, _)| *to == token) {
                 shown = Some(Shown::of(reply));
@@ -316,6 +316,10 @@ impl Clients {
             if world.now >= look_at {
                 look_at = world.now.plus(200);
                 self.watch(world);
+                // An order that was under way when the regions agreed may have removed the node.
+                if !world.members(cluster).contains(&node) {
+                    node = world.any_member(cluster);
+                }
                 token = self.writer.ask(world, node, Request::Get(get(&self.watcher.key)));
             }
         }
