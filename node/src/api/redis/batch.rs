@@ -1,14 +1,15 @@
 //! The commands of a connection that run at the same time, as transactions for single keys.
 //!
-//! - Reads overlap.
-//! - A write waits for the commands before it, and later ones wait for it. Adjacent writes of one key share a
-//!   transaction instead. If the database allows `ManyKeys`, commands for different keys overlap too.
-//! - The parts of one command or block that have the same key always share a transaction.
+//! - A command waits for those before it. Only adjacent ones of one [`Kind`] overlap, so that what a lock protects stays
+//!   between taking and releasing it.
+//! - Commands for one key never overlap. Adjacent writes share a transaction instead.
+//! - The parts of one command or block that have the same key always share a transaction, which runs in the place of
+//!   the first part.
 
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use driftkv_core::redis::{Call, Combine, Frame, Step, Transaction};
+use driftkv_core::redis::{Allowance, Call, Combine, Frame, Step, Transaction};
 use futures_util::StreamExt;
 
 use super::store::{Fault, Store};
@@ -25,15 +26,45 @@ const IN_FLIGHT_MAX: usize = 64;
 /// What became of one transaction.
 type Done = Result<Vec<Frame>, Fault>;
 
+/// What a command may overlap with. Writes and deletes overlap only if the database allows `ManyKeys`.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Kind {
+    Read,
+    Write,
+    Delete,
+    /// A condition or a script, or several kinds for one key. It overlaps with nothing.
+    #[default]
+    Exclusive,
+}
+
+impl Kind {
+    /// A command without keys has none.
+    fn of(call: &Call) -> Option<Kind> {
+        call.steps.first().map(|(_, step)| match step {
+            _ if !step.is_write() => Kind::Read,
+            _ if matches!(step.needs(), Some(Allowance::Conditions | Allowance::Scripts)) => Kind::Exclusive,
+            Step::Command(command, _) if matches!(command.name, "DEL" | "UNLINK" | "HDEL" | "SREM") => Kind::Delete,
+            _ => Kind::Write,
+        })
+    }
+
+    fn overlaps(self, earlier: Kind) -> bool {
+        self == earlier && self != Kind::Exclusive
+    }
+}
+
 /// The commands that wait to run together.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     transactions: Vec<(Bytes, Transaction)>,
-    /// The last transaction of each key.
+    /// The transaction of each key.
     by_key: HashMap<Bytes, usize>,
     /// For each command, the transaction and the place in it of each of its steps.
     calls: Vec<(Vec<(usize, usize)>, Combine)>,
-    has_writes: bool,
+    /// The transactions that wait for all before them. Only a block has any.
+    barriers: Vec<usize>,
+    /// That of the commands since the last barrier.
+    kind: Kind,
     bytes: usize,
     /// The size of the largest recent reply.
     reply_bytes: usize,
@@ -50,47 +81,38 @@ impl Batch {
         if steps > CALLS_MAX || self.bytes > BYTES_MAX || steps * self.reply_bytes > REPLY_BYTES_MAX {
             return false;
         }
+        let overlaps =
+            Kind::of(call).is_some_and(|kind| kind.overlaps(self.kind) && (kind == Kind::Read || overlaps_keys));
         call.steps.iter().all(|(key, step)| {
-            match self.by_key.get(key).and_then(|index| self.transactions.get(*index)) {
-                _ if !self.has_writes && !step.is_write() => true,
-                Some((_, earlier)) if !step.is_write() && !earlier.is_write() => true,
-                Some((_, earlier)) => {
-                    step.is_brief()
-                        && earlier.steps.iter().all(Step::is_brief)
-                        && (overlaps_keys || self.by_key.len() == 1)
-                }
-                None => overlaps_keys,
-            }
+            self.by_key.get(key).and_then(|index| self.transactions.get(*index)).map_or(overlaps, |(_, earlier)| {
+                step.is_brief() && earlier.steps.iter().all(Step::is_brief) && (overlaps || self.by_key.len() == 1)
+            })
         })
     }
 
-    /// Adds a command that the batch takes, or the first one.
+    /// Adds a command that the batch takes, the first one, or one of a block.
     pub(super) fn add(&mut self, call: Call) {
-        // Reads get transactions of their own, because the replies of one are limited.
-        let first_own = if call.steps.iter().any(|(_, step)| step.is_write()) { 0 } else { self.transactions.len() };
-        self.add_from(call, first_own);
-    }
-
-    /// Adds a command of a block.
-    pub(super) fn add_to_block(&mut self, call: Call) {
-        self.add_from(call, 0);
-    }
-
-    fn add_from(&mut self, Call { steps, combine }: Call, first_shared: usize) {
-        let mut places = Vec::with_capacity(steps.len());
-        for (key, step) in steps {
-            (self.has_writes, self.bytes) = (self.has_writes || step.is_write(), self.bytes + step.size());
-            let index = self.transaction_of(key, first_shared);
+        if let Some(kind) = Kind::of(&call).filter(|kind| !kind.overlaps(self.kind)) {
+            let has_new_key = call.steps.iter().any(|(key, _)| !self.by_key.contains_key(key));
+            if has_new_key && !self.transactions.is_empty() {
+                self.barriers.push(self.transactions.len());
+            }
+            self.kind = if has_new_key { kind } else { Kind::Exclusive };
+        }
+        let mut places = Vec::with_capacity(call.steps.len());
+        for (key, step) in call.steps {
+            self.bytes += step.size();
+            let index = self.transaction_of(key);
             if let Some((_, transaction)) = self.transactions.get_mut(index) {
                 places.push((index, transaction.steps.len()));
                 transaction.steps.push(step);
             }
         }
-        self.calls.push((places, combine));
+        self.calls.push((places, call.combine));
     }
 
-    fn transaction_of(&mut self, key: Bytes, first_shared: usize) -> usize {
-        self.by_key.get(&key).copied().filter(|index| *index >= first_shared).unwrap_or_else(|| {
+    fn transaction_of(&mut self, key: Bytes) -> usize {
+        self.by_key.get(&key).copied().unwrap_or_else(|| {
             self.by_key.insert(key.clone(), self.transactions.len());
             self.transactions.push((key, Transaction::default()));
             self.transactions.len() - 1
@@ -99,7 +121,7 @@ impl Batch {
 
     /// Lets the block run only if `key` still has this version.
     pub(super) fn watch(&mut self, key: Bytes, version: u128) {
-        let index = self.transaction_of(key, 0);
+        let index = self.transaction_of(key);
         self.transactions.get_mut(index).into_iter().for_each(|(_, transaction)| transaction.watched = Some(version));
     }
 
@@ -141,16 +163,23 @@ impl Batch {
         Frame::Array(calls.map(|(places, combine)| combine.reply(take_replies(&mut done, &places))).collect())
     }
 
+    /// After a fault, the transactions behind the next barrier do not run, and have no outcome.
     async fn run_transactions(&self, store: Option<Store<'_>>) -> (Vec<Done>, Vec<ReplyReservation>) {
         let Some(store) = store else { return Default::default() };
         let mut outcomes = Vec::with_capacity(self.transactions.len());
         if let [(key, transaction)] = &self.transactions[..] {
             outcomes.push(store.run(key, transaction).await);
         } else {
-            // A future takes kilobytes, so those of a command with very many keys are not all made at once.
-            for part in self.transactions.chunks(16 * IN_FLIGHT_MAX) {
-                let runs: Vec<_> = part.iter().map(|(key, transaction)| store.run(key, transaction)).collect();
-                outcomes.extend(futures_util::stream::iter(runs).buffered(IN_FLIGHT_MAX).collect::<Vec<_>>().await);
+            for end in self.barriers.iter().copied().chain([self.transactions.len()]) {
+                let start = outcomes.len();
+                // A future takes kilobytes, so those of a command with very many keys are not all made at once.
+                for part in self.transactions.get(start..end).unwrap_or_default().chunks(16 * IN_FLIGHT_MAX) {
+                    let runs: Vec<_> = part.iter().map(|(key, transaction)| store.run(key, transaction)).collect();
+                    outcomes.extend(futures_util::stream::iter(runs).buffered(IN_FLIGHT_MAX).collect::<Vec<_>>().await);
+                }
+                if outcomes.iter().skip(start).any(Result::is_err) {
+                    break;
+                }
             }
         }
         let mut reserved = Vec::new();
@@ -194,22 +223,41 @@ mod tests {
         Command::find(&words.next().unwrap()).unwrap().call(words.collect()).unwrap()
     }
 
+    fn batch(lines: &str) -> Batch {
+        let mut batch = Batch::default();
+        lines.split(", ").for_each(|line| batch.add(call(line)));
+        batch
+    }
+
     #[test]
-    fn only_reads_overlap_unless_the_database_allows_many_keys() {
+    fn a_block_waits_wherever_the_kind_of_its_commands_changes() {
+        assert_eq!(batch("SETNX lock 1, GET a, TTL a, GET b, MSET c 1 d 1, SET e 1, DEL f g").barriers, [1, 3, 6]);
+        assert_eq!(batch("DEL a, SADD a 1, DEL lock").barriers, [1]);
+    }
+
+    #[test]
+    fn only_commands_of_one_kind_overlap_and_writes_only_with_many_keys() {
         for (first, second, alone, with_many_keys) in [
             ("GET a", "GET b", true, true),
-            ("GET a", "GET a", true, true),
+            ("GET a", "GET a", false, false),
+            ("EXISTS a", "TTL a", false, false),
             ("GET a", "SET a 1", false, false),
             ("SET a 1", "GET a", false, false),
-            ("SET a 1", "GET b", false, true),
-            ("GET a", "SET b 1", false, true),
+            ("SET a 1", "GET b", false, false),
+            ("GET a", "SET b 1", false, false),
             ("SET a 1", "SET b 1", false, true),
             ("INCR a", "EXPIRE a 1", true, true),
             ("INCR a", "GETDEL a", false, false),
-            ("DEL a b", "INCR a", false, true),
+            ("MSET a 1 b 1", "INCR a", false, true),
+            ("INCR a, EXPIRE a 1", "INCR b", false, true),
+            ("DEL a", "UNLINK b", false, true),
+            ("SET a 1", "DEL lock", false, false),
+            ("DEL a, SADD a 1", "DEL lock", false, false),
+            ("EXPIRE lock 9, SET a 1", "DEL lock", false, false),
+            ("SET lock 1 NX", "INCR a", false, false),
+            ("SET lock 1 NX", "GETDEL a", false, false),
         ] {
-            let mut batch = Batch::default();
-            batch.add(call(first));
+            let batch = batch(first);
             let takes = [false, true].map(|overlaps_keys| batch.takes(&call(second), overlaps_keys));
             assert_eq!(takes, [alone, with_many_keys], "{first}, {second}");
         }

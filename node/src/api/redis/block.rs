@@ -123,7 +123,7 @@ impl Session {
             if bytes > 4 * self.api.kv.request_bytes_max() {
                 return Err(abort("its scripts and replies are beyond the limit of driftkv"));
             }
-            batch.add_to_block(call);
+            batch.add(call);
         }
         if let Some(Watched { database, key, version, missing_since }) = watch.key {
             // A key that has come and gone may have been reaped by now, and would look untouched.
