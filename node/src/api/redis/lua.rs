@@ -7,6 +7,7 @@
 mod budget;
 
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use driftkv_core::redis::{Frame, Interrupt, Invocation, Script};
@@ -61,6 +62,15 @@ fn new_state() -> mlua::Result<Lua> {
     Ok(lua)
 }
 
+/// All states of a process share the generator of C, which would otherwise give every node the same numbers.
+fn seed_once(lua: &Lua) -> mlua::Result<()> {
+    static IS_SEEDED: AtomicBool = AtomicBool::new(false);
+    if IS_SEEDED.swap(true, Ordering::Relaxed) {
+        return Ok(());
+    }
+    lua.load("math.randomseed(...)").call(rand::random::<i32>())
+}
+
 /// Compiled chunks are refused, because Lua does not verify them.
 fn compile(lua: &Lua, text: &[u8]) -> mlua::Result<Function> {
     check_limits(text).map_err(mlua::Error::runtime)?;
@@ -74,6 +84,7 @@ fn run(
     call: &mut dyn FnMut(Vec<Bytes>) -> Frame,
     budget: &Rc<Budget>,
 ) -> mlua::Result<Frame> {
+    seed_once(lua)?;
     let function = compile(lua, &script.text)?;
     let keys = strings(lua, std::iter::repeat_n(key, script.key_count as usize), budget)?;
     let arguments = strings(lua, script.arguments.iter(), budget)?;
@@ -193,7 +204,12 @@ fn from_lua(value: Value, depth: usize, left: &mut usize) -> mlua::Result<Frame>
         }
     }
     for name in ["double", "big_number", "verbatim_string", "map", "set"] {
-        if !table.raw_get::<Value>(name)?.is_nil() {
+        if matches!(
+            (name, table.raw_get(name)?),
+            ("double", Value::Integer(_) | Value::Number(_))
+                | ("big_number", Value::String(_))
+                | ("verbatim_string" | "map" | "set", Value::Table(_))
+        ) {
             return Err(mlua::Error::runtime(format!("a reply with the field {name} is beyond the limit of driftkv")));
         }
     }
@@ -258,6 +274,9 @@ mod tests {
         assert_eq!(eval("redis.call() return 1"), Ok(Frame::error("empty")));
         assert_eq!([-0.0, 1e21, 1e-7, 0.1, 1e17].map(spelt), ["0", "1e+21", "1e-7", "0.1", "100000000000000000"]);
         assert_eq!(eval("redis.pcall() return 1"), Ok(number(1)));
+        assert_eq!(eval("return redis.sha1hex(false) == redis.sha1hex('')"), Ok(number(1)));
+        assert_eq!(eval("redis.debug('a') redis.setresp('2') return redis.breakpoint()"), Ok(Frame::Nil));
+        assert_eq!(eval("return {1, set = true}"), Ok(Frame::Array(vec![number(1)])));
         assert_eq!(eval("return redis.call('x', 5e18)"), Ok(bulk("5e+18")));
         assert_eq!(eval("error('a fault of driftkv', 0)"), Ok(Frame::error("a fault of driftkv")));
         assert_eq!(
@@ -278,6 +297,8 @@ mod tests {
             ("local s, t = ('x'):rep(1e6), {} for i = 1, 99 do t[i] = s end redis.pcall(unpack(t))", "memory"),
             ("local t = {} for i = 1, 30 do t = {t, t} end return t", "memory"),
             ("local t = {} t[1] = t return t", "nested"),
+            ("return {set = {}}", "field set"),
+            ("return {double = 1}", "field double"),
         ] {
             let why = limit_of(text);
             assert!(why.contains(budget) && why.contains("limit of driftkv"), "{text}: {why}");

@@ -45,11 +45,15 @@ local redis = {
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
   REDIS_VERSION = "7.2.0", REDIS_VERSION_NUM = 0x070200,
   log = function() end,
+  debug = function() end,
+  breakpoint = function() return false end,
   acl_check_cmd = refused("redis.acl_check_cmd"),
   set_repl = refused("redis.set_repl"),
-  setresp = function(version) if version ~= 2 then exceed("RESP3 in a script is beyond the limit of driftkv", 2) end end,
+  setresp = function(version)
+    if tonumber(version) ~= 2 then exceed("RESP3 in a script is beyond the limit of driftkv", 2) end
+  end,
   replicate_commands = function() return true end,
-  sha1hex = function(text) return sha1hex(text) end,
+  sha1hex = function(text) return sha1hex(text == false and "" or text) end,
   status_reply = function(text) return { ok = text .. "" } end,
   error_reply = function(text)
     local line = text:sub(text:sub(1, 1) == "-" and 2 or 1)

@@ -71,7 +71,7 @@ const SUBCOMMANDS: [(&str, &str, i32); 13] = [
     ("COMMAND", "COUNT", 2),
     ("COMMAND", "DOCS", -2),
     ("COMMAND", "INFO", -2),
-    ("COMMAND", "LIST", 2),
+    ("COMMAND", "LIST", -2),
     ("CONFIG", "GET", -3),
     ("FUNCTION", "FLUSH", -2),
     ("SCRIPT", "LOAD", 3),
@@ -207,6 +207,9 @@ impl Session {
                     [] => all.into_iter().map(|(_, description)| description).collect(),
                     _ => names.iter().map(|name| find(name).map_or(Frame::Nil, |(_, it)| it.clone())).collect(),
                 }))
+            }
+            ("COMMAND", b"LIST" | b"INFO", _) => {
+                Err(Frame::error("COMMAND with a filter or more than 256 names is beyond the limit of driftkv"))
             }
             ("CONFIG", b"GET", [_, ..]) => self.settings(words),
             ("FUNCTION", b"FLUSH", _) => check_flush_mode(words).map(|()| Frame::OK),

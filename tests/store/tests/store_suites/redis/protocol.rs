@@ -28,6 +28,7 @@ async fn a_refusal_names_its_setting_and_shows_in_log_metrics_and_status() {
         ("LPUSH n 1", "ERR unknown command 'LPUSH'*"),
         ("CONFIG SET notify-keyspace-events Egx", "ERR*"),
         ("CLIENT TRACKING on", "ERR*"),
+        ("COMMAND LIST FILTERBY PATTERN get*", "ERR COMMAND with a filter*"),
         ("AUTH old", "ERR AUTH called without any password configured for the default user*"),
         ("EXISTS n m", "0"),
     ];
@@ -158,4 +159,13 @@ async fn any_node_continues_a_scan_which_shows_each_key_of_its_database_once() {
     let lines = [("DBSIZE", "3000"), ("KEYS key-299[9]", "[key-2999]"), ("FLUSHDB", "OK"), ("KEYS *", "[]")];
     expect(&mut connections[1], &lines).await;
     assert_eq!(cluster.client(0).get("all", "key-value", Default::default()).await.unwrap().siblings.len(), 1);
+}
+
+#[tokio::test]
+async fn new_nodes_give_their_scripts_different_random_numbers() {
+    let draw = async || {
+        let cluster = start(Shape::of(3)).await;
+        ask(&mut connect(&cluster, 0).await, "EVAL return(math.random(1e9)) 1 k").await.parse::<u32>().unwrap()
+    };
+    assert_ne!(draw().await, draw().await);
 }
