@@ -22,8 +22,10 @@ use super::{calls, one_node, spec};
 
 /// The greeting of HTTP/2 with empty settings.
 const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-/// The kinds and flags of its frames (RFC 9113, 6.2 and 6.10).
+/// The kinds and flags of its frames (RFC 9113, section 6).
+const DATA: u8 = 0;
 const HEADERS: u8 = 1;
+const SETTINGS: u8 = 4;
 const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
@@ -120,15 +122,28 @@ async fn half_sent_calls_of_health_do_not_keep_their_headers() {
     assert!(grown < 48 << 20, "the node has grown by {grown} bytes");
 }
 
-/// Sends checks of health whose refusals quote an encoding of `bytes`, and reads nothing.
-async fn leave_refusals_unread(address: SocketAddr, count: u32, bytes: usize) -> TcpStream {
-    let encoding = "a".repeat(bytes);
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+}
+
+/// Skips what the node sends, up to the headers of its next reply.
+async fn await_reply(stream: &mut TcpStream) {
+    let mut head = [0; 9];
+    while head[3] != HEADERS {
+        stream.read_exact(&mut head).await.unwrap();
+        let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
+        stream.read_exact(&mut vec![0; length as usize]).await.unwrap();
+    }
+}
+
+/// The header block of a check of health.
+fn check_headers(encoding: &str) -> Vec<u8> {
     let headers = [
         (":method", "POST"),
         (":scheme", "http"),
         (":path", "/grpc.health.v1.Health/Check"),
         ("content-type", "application/grpc"),
-        ("grpc-encoding", &encoding),
+        ("grpc-encoding", encoding),
     ];
     let mut block = Vec::new();
     for (name, value) in headers {
@@ -139,14 +154,18 @@ async fn leave_refusals_unread(address: SocketAddr, count: u32, bytes: usize) ->
         }
         block.extend(value.as_bytes());
     }
+    block
+}
+
+/// Sends checks of health whose refusals quote an encoding of `bytes`, and reads nothing.
+async fn leave_refusals_unread(address: SocketAddr, count: u32, bytes: usize) -> TcpStream {
+    let block = check_headers(&"a".repeat(bytes));
     let mut sent = GREETING.to_vec();
     for stream in (1..2 * count).step_by(2) {
         for (index, part) in block.chunks(FRAME_BYTES_MAX).enumerate() {
             let (kind, flags) = if index == 0 { (HEADERS, END_STREAM) } else { (CONTINUATION, 0) };
             let flags = if part.len() < FRAME_BYTES_MAX { flags | END_HEADERS } else { flags };
-            sent.extend(
-                [&(part.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), part].concat(),
-            );
+            sent.extend(frame(kind, flags, stream, part));
         }
     }
     let socket = TcpSocket::new_v4().unwrap();
@@ -198,6 +217,41 @@ async fn a_connection_without_an_accepted_call_ends_when_its_replies_pile_up() {
     for _ in 0..100 {
         try_join_all((0..10).map(|_| check())).await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn unread_answers_of_health_count_on_the_admin_port_too() {
+    let keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
+    // Streams begin without a window, so the node must keep the body of each answer.
+    let mut sent = [GREETING, &frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0])].concat();
+    for stream in (1..1_000).step_by(2) {
+        sent.extend(frame(HEADERS, END_HEADERS, stream, &check_headers("identity")));
+        sent.extend(frame(DATA, END_STREAM, stream, &[0; 5]));
+    }
+    let mut stream = TcpStream::connect(cluster.nodes[0].admin).await.unwrap();
+    // The node may close the connection.
+    let _ = stream.write_all(&sent).await;
+    assert!(is_closed_soon(&mut stream).await);
+}
+
+#[tokio::test]
+async fn a_burst_of_frames_without_a_token_leaves_its_connection_small() {
+    let keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
+    let node = &cluster.nodes[0];
+    let mut burst = [GREETING, &frame(HEADERS, END_HEADERS, 1, &check_headers("identity"))].concat();
+    burst.extend(frame(DATA, 0, 1, &[0xff]).repeat(10_000));
+    let before = Usage::read(node.pid()).resident_bytes;
+    let mut strangers = Vec::new();
+    for _ in 0..50 {
+        let mut stream = TcpStream::connect(node.client).await.unwrap();
+        stream.write_all(&burst).await.unwrap();
+        timeout(SOON, await_reply(&mut stream)).await.expect("the node refuses the check");
+        strangers.push(stream);
+    }
+    let grown = Usage::read(node.pid()).resident_bytes.saturating_sub(before);
+    assert!(grown < 32 << 20, "the node has grown by {grown} bytes");
 }
 
 #[tokio::test]
