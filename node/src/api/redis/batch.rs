@@ -4,9 +4,9 @@
 //!   between taking and releasing it.
 //! - Commands for one key never overlap. Adjacent writes share a transaction instead.
 //! - The parts of one command or block that have the same key always share a transaction, which runs in the place of
-//!   the first part.
+//!   its first write.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use driftkv_core::redis::{Allowance, Call, Combine, Frame, Step, Transaction};
@@ -26,26 +26,29 @@ const IN_FLIGHT_MAX: usize = 64;
 /// What became of one transaction.
 type Done = Result<Vec<Frame>, Fault>;
 
-/// What a command may overlap with. Writes and deletes overlap only if the database allows `ManyKeys`.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+/// What the steps for one key may overlap with. All but reads overlap only if the database allows `ManyKeys`.
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind {
     Read,
     Write,
-    Delete,
-    /// A condition or a script, or several kinds for one key. It overlaps with nothing.
-    #[default]
+    RemoveNames,
+    DeleteKey,
+    /// A condition or a script, which overlaps with nothing.
     Exclusive,
 }
 
 impl Kind {
-    /// A command without keys has none.
-    fn of(call: &Call) -> Option<Kind> {
-        call.steps.first().map(|(_, step)| match step {
-            _ if !step.is_write() => Kind::Read,
-            _ if matches!(step.needs(), Some(Allowance::Conditions | Allowance::Scripts)) => Kind::Exclusive,
-            Step::Command(command, _) if matches!(command.name, "DEL" | "UNLINK" | "HDEL" | "SREM") => Kind::Delete,
-            _ => Kind::Write,
-        })
+    /// Several steps count as their last write, so that a block can replace many sets at a time.
+    fn of(steps: &[Step]) -> Kind {
+        if steps.iter().any(|step| matches!(step.needs(), Some(Allowance::Conditions | Allowance::Scripts))) {
+            return Kind::Exclusive;
+        }
+        match steps.iter().rfind(|step| step.is_write()) {
+            None => Kind::Read,
+            Some(Step::Command(command, _)) if matches!(command.name, "HDEL" | "SREM") => Kind::RemoveNames,
+            Some(Step::Command(command, _)) if matches!(command.name, "DEL" | "UNLINK") => Kind::DeleteKey,
+            Some(_) => Kind::Write,
+        }
     }
 
     fn overlaps(self, earlier: Kind) -> bool {
@@ -61,16 +64,24 @@ pub(super) struct Batch {
     by_key: HashMap<Bytes, usize>,
     /// For each command, the transaction and the place in it of each of its steps.
     calls: Vec<(Vec<(usize, usize)>, Combine)>,
-    /// The transactions that wait for all before them. Only a block has any.
-    barriers: Vec<usize>,
-    /// That of the commands since the last barrier.
-    kind: Kind,
     bytes: usize,
     /// The size of the largest recent reply.
     reply_bytes: usize,
 }
 
 impl Batch {
+    /// The commands between `MULTI` and `EXEC`.
+    pub(super) fn of_block(calls: Vec<Call>) -> Batch {
+        let mut batch = Batch::default();
+        let steps = || calls.iter().flat_map(|call| &call.steps);
+        let written: HashSet<&[u8]> = steps().filter(|(_, step)| step.is_write()).map(|(key, _)| &key[..]).collect();
+        for (key, _) in steps().filter(|(key, step)| step.is_write() || !written.contains(&key[..])) {
+            batch.transaction_of(key.clone());
+        }
+        calls.into_iter().for_each(|call| batch.add(call));
+        batch
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.calls.is_empty()
     }
@@ -81,24 +92,18 @@ impl Batch {
         if steps > CALLS_MAX || self.bytes > BYTES_MAX || steps * self.reply_bytes > REPLY_BYTES_MAX {
             return false;
         }
-        let overlaps =
-            Kind::of(call).is_some_and(|kind| kind.overlaps(self.kind) && (kind == Kind::Read || overlaps_keys));
+        let Some((_, last)) = self.transactions.last() else { return true };
+        let kind = Kind::of(&last.steps);
         call.steps.iter().all(|(key, step)| {
+            let overlaps = Kind::of(std::slice::from_ref(step)).overlaps(kind) && (kind == Kind::Read || overlaps_keys);
             self.by_key.get(key).and_then(|index| self.transactions.get(*index)).map_or(overlaps, |(_, earlier)| {
                 step.is_brief() && earlier.steps.iter().all(Step::is_brief) && (overlaps || self.by_key.len() == 1)
             })
         })
     }
 
-    /// Adds a command that the batch takes, the first one, or one of a block.
+    /// Adds a command that the batch takes, or the first one.
     pub(super) fn add(&mut self, call: Call) {
-        if let Some(kind) = Kind::of(&call).filter(|kind| !kind.overlaps(self.kind)) {
-            let has_new_key = call.steps.iter().any(|(key, _)| !self.by_key.contains_key(key));
-            if has_new_key && !self.transactions.is_empty() {
-                self.barriers.push(self.transactions.len());
-            }
-            self.kind = if has_new_key { kind } else { Kind::Exclusive };
-        }
         let mut places = Vec::with_capacity(call.steps.len());
         for (key, step) in call.steps {
             self.bytes += step.size();
@@ -163,17 +168,22 @@ impl Batch {
         Frame::Array(calls.map(|(places, combine)| combine.reply(take_replies(&mut done, &places))).collect())
     }
 
-    /// After a fault, the transactions behind the next barrier do not run, and have no outcome.
+    /// The groups of transactions that overlap. Only a block has several.
+    fn stages(&self) -> impl Iterator<Item = &[(Bytes, Transaction)]> {
+        self.transactions.chunk_by(|(_, earlier), (_, later)| Kind::of(&later.steps).overlaps(Kind::of(&earlier.steps)))
+    }
+
+    /// The stages after a fault do not run, and have no outcomes.
     async fn run_transactions(&self, store: Option<Store<'_>>) -> (Vec<Done>, Vec<ReplyReservation>) {
         let Some(store) = store else { return Default::default() };
         let mut outcomes = Vec::with_capacity(self.transactions.len());
         if let [(key, transaction)] = &self.transactions[..] {
             outcomes.push(store.run(key, transaction).await);
         } else {
-            for end in self.barriers.iter().copied().chain([self.transactions.len()]) {
+            for stage in self.stages() {
                 let start = outcomes.len();
                 // A future takes kilobytes, so those of a command with very many keys are not all made at once.
-                for part in self.transactions.get(start..end).unwrap_or_default().chunks(16 * IN_FLIGHT_MAX) {
+                for part in stage.chunks(16 * IN_FLIGHT_MAX) {
                     let runs: Vec<_> = part.iter().map(|(key, transaction)| store.run(key, transaction)).collect();
                     outcomes.extend(futures_util::stream::iter(runs).buffered(IN_FLIGHT_MAX).collect::<Vec<_>>().await);
                 }
@@ -224,15 +234,21 @@ mod tests {
     }
 
     fn batch(lines: &str) -> Batch {
-        let mut batch = Batch::default();
-        lines.split(", ").for_each(|line| batch.add(call(line)));
-        batch
+        Batch::of_block(lines.split(", ").map(call).collect())
     }
 
     #[test]
     fn a_block_waits_wherever_the_kind_of_its_commands_changes() {
-        assert_eq!(batch("SETNX lock 1, GET a, TTL a, GET b, MSET c 1 d 1, SET e 1, DEL f g").barriers, [1, 3, 6]);
-        assert_eq!(batch("DEL a, SADD a 1, DEL lock").barriers, [1]);
+        for (lines, wanted) in [
+            ("SETNX L 1, GET a, TTL a, GET b, MSET c 1 d 1, SET e 1, DEL f g", "L ab cde fg"),
+            ("DEL a, SADD a 1, DEL b, SADD b 1, DEL L", "ab L"),
+            ("GET L, SET a 1, DEL L", "a L"),
+            ("SETNX L 1, GET a, EXPIRE L 9", "L a"),
+        ] {
+            let keys =
+                |stage: &[(Bytes, Transaction)]| stage.iter().map(|(key, _)| key.escape_ascii().to_string()).collect();
+            assert_eq!(batch(lines).stages().map(keys).collect::<Vec<String>>().join(" "), wanted, "{lines}");
+        }
     }
 
     #[test]
@@ -252,6 +268,7 @@ mod tests {
             ("INCR a, EXPIRE a 1", "INCR b", false, true),
             ("DEL a", "UNLINK b", false, true),
             ("SET a 1", "DEL lock", false, false),
+            ("HDEL a f", "DEL lock", false, false),
             ("DEL a, SADD a 1", "DEL lock", false, false),
             ("EXPIRE lock 9, SET a 1", "DEL lock", false, false),
             ("SET lock 1 NX", "INCR a", false, false),

@@ -109,7 +109,7 @@ impl Session {
 
     async fn run_block(&mut self) -> Result<Frame, Frame> {
         let block = self.block.take().ok_or_else(|| Frame::error("EXEC without MULTI"))?;
-        let (watch, mut batch, mut bytes) = (std::mem::take(&mut self.watch), Batch::default(), 0);
+        let (watch, mut calls, mut bytes) = (std::mem::take(&mut self.watch), Vec::new(), 0);
         if block.is_spoilt {
             return Err(abort("of previous errors"));
         }
@@ -123,8 +123,9 @@ impl Session {
             if bytes > 4 * self.api.kv.request_bytes_max() {
                 return Err(abort("its scripts and replies are beyond the limit of driftkv"));
             }
-            batch.add(call);
+            calls.push(call);
         }
+        let mut batch = Batch::of_block(calls);
         if let Some(Watched { database, key, version, missing_since }) = watch.key {
             // A key that has come and gone may have been reaped by now, and would look untouched.
             if missing_since.is_some_and(|since| since.elapsed() >= self.api.reap_after) {

@@ -53,7 +53,7 @@ local redis = {
     if tonumber(version) ~= 2 then exceed("RESP3 in a script is beyond the limit of driftkv", 2) end
   end,
   replicate_commands = function() return true end,
-  sha1hex = function(text) return sha1hex(text == false and "" or text) end,
+  sha1hex = function(text) return sha1hex((type(text) == "string" or type(text) == "number") and text or "") end,
   status_reply = function(text) return { ok = text .. "" } end,
   error_reply = function(text)
     local line = text:sub(text:sub(1, 1) == "-" and 2 or 1)

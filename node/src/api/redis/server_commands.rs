@@ -71,7 +71,7 @@ const SUBCOMMANDS: [(&str, &str, i32); 13] = [
     ("COMMAND", "COUNT", 2),
     ("COMMAND", "DOCS", -2),
     ("COMMAND", "INFO", -2),
-    ("COMMAND", "LIST", -2),
+    ("COMMAND", "LIST", 2),
     ("CONFIG", "GET", -3),
     ("FUNCTION", "FLUSH", -2),
     ("SCRIPT", "LOAD", 3),
@@ -94,8 +94,13 @@ impl ServerCommand {
         SERVER_COMMANDS.iter().find(|command| command.name.as_bytes().eq_ignore_ascii_case(name))
     }
 
-    /// Refuses too few or too many words after the name, and a subcommand that is not known.
+    /// Refuses too few or too many words after the name, a subcommand that is not known, and one beyond our limits.
     pub(super) fn check(&self, words: &[Bytes]) -> Result<(), Frame> {
+        if let ("COMMAND", [subcommand, _, more @ ..]) = (self.name, words)
+            && (subcommand.eq_ignore_ascii_case(b"LIST") || more.len() >= 256)
+        {
+            return Err(Frame::error("COMMAND with a filter or more than 256 names is beyond the limit of driftkv"));
+        }
         let mut own = SUBCOMMANDS.iter().filter(|(name, ..)| *name == self.name).peekable();
         let arity = match words.first().filter(|_| own.peek().is_some()) {
             Some(word) => own
@@ -200,16 +205,13 @@ impl Session {
             ("COMMAND", b"LIST", []) => {
                 Ok(Frame::Array(descriptions().map(|(name, _)| text(name.to_lowercase())).collect()))
             }
-            ("COMMAND", b"INFO", names) if names.len() <= 256 => {
+            ("COMMAND", b"INFO", names) => {
                 let all: Vec<_> = descriptions().collect();
                 let find = |name: &Bytes| all.iter().find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes()));
                 Ok(Frame::Array(match names {
                     [] => all.into_iter().map(|(_, description)| description).collect(),
                     _ => names.iter().map(|name| find(name).map_or(Frame::Nil, |(_, it)| it.clone())).collect(),
                 }))
-            }
-            ("COMMAND", b"LIST" | b"INFO", _) => {
-                Err(Frame::error("COMMAND with a filter or more than 256 names is beyond the limit of driftkv"))
             }
             ("CONFIG", b"GET", [_, ..]) => self.settings(words),
             ("FUNCTION", b"FLUSH", _) => check_flush_mode(words).map(|()| Frame::OK),
