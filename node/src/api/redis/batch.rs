@@ -26,8 +26,8 @@ const IN_FLIGHT_MAX: usize = 64;
 /// What became of one transaction.
 type Done = Result<Vec<Frame>, Fault>;
 
-/// What the steps for one key may overlap with. All but reads overlap only if the database allows `ManyKeys`.
-#[derive(Clone, Copy, Debug, PartialEq)]
+/// What a step may overlap with. All but reads overlap only if the database allows `ManyKeys`.
+#[derive(Clone, Copy)]
 enum Kind {
     Read,
     Write,
@@ -38,22 +38,26 @@ enum Kind {
 }
 
 impl Kind {
-    /// Several steps count as their last write, so that a block can replace many sets at a time.
-    fn of(steps: &[Step]) -> Kind {
-        if steps.iter().any(|step| matches!(step.needs(), Some(Allowance::Conditions | Allowance::Scripts))) {
-            return Kind::Exclusive;
-        }
-        match steps.iter().rfind(|step| step.is_write()) {
-            None => Kind::Read,
-            Some(Step::Command(command, _)) if matches!(command.name, "HDEL" | "SREM") => Kind::RemoveNames,
-            Some(Step::Command(command, _)) if matches!(command.name, "DEL" | "UNLINK") => Kind::DeleteKey,
-            Some(_) => Kind::Write,
+    fn of(step: &Step) -> Kind {
+        match step {
+            _ if !step.is_write() => Kind::Read,
+            _ if matches!(step.needs(), Some(Allowance::Conditions | Allowance::Scripts)) => Kind::Exclusive,
+            Step::Command(command, _) if matches!(command.name, "HDEL" | "SREM") => Kind::RemoveNames,
+            Step::Command(command, _) if matches!(command.name, "DEL" | "UNLINK") => Kind::DeleteKey,
+            _ => Kind::Write,
         }
     }
 
-    fn overlaps(self, earlier: Kind) -> bool {
-        self == earlier && self != Kind::Exclusive
+    fn bit(self) -> u8 {
+        1 << self as u8
     }
+}
+
+/// The steps for two keys may overlap if they have the same kinds. A block can thus replace many sets at a time.
+fn may_overlap(earlier: &[Step], later: &[Step]) -> bool {
+    let [earlier, later] =
+        [earlier, later].map(|steps| steps.iter().fold(0, |kinds, step| kinds | Kind::of(step).bit()));
+    earlier == later && later & Kind::Exclusive.bit() == 0
 }
 
 /// The commands that wait to run together.
@@ -93,9 +97,8 @@ impl Batch {
             return false;
         }
         let Some((_, last)) = self.transactions.last() else { return true };
-        let kind = Kind::of(&last.steps);
         call.steps.iter().all(|(key, step)| {
-            let overlaps = Kind::of(std::slice::from_ref(step)).overlaps(kind) && (kind == Kind::Read || overlaps_keys);
+            let overlaps = (overlaps_keys || !step.is_write()) && may_overlap(&last.steps, std::slice::from_ref(step));
             self.by_key.get(key).and_then(|index| self.transactions.get(*index)).map_or(overlaps, |(_, earlier)| {
                 step.is_brief() && earlier.steps.iter().all(Step::is_brief) && (overlaps || self.by_key.len() == 1)
             })
@@ -170,7 +173,7 @@ impl Batch {
 
     /// The groups of transactions that overlap. Only a block has several.
     fn stages(&self) -> impl Iterator<Item = &[(Bytes, Transaction)]> {
-        self.transactions.chunk_by(|(_, earlier), (_, later)| Kind::of(&later.steps).overlaps(Kind::of(&earlier.steps)))
+        self.transactions.chunk_by(|(_, earlier), (_, later)| may_overlap(&earlier.steps, &later.steps))
     }
 
     /// The stages after a fault do not run, and have no outcomes.
@@ -242,6 +245,7 @@ mod tests {
         for (lines, wanted) in [
             ("SETNX L 1, GET a, TTL a, GET b, MSET c 1 d 1, SET e 1, DEL f g", "L ab cde fg"),
             ("DEL a, SADD a 1, DEL b, SADD b 1, DEL L", "ab L"),
+            ("HSET a f 1, HDEL a g, SREM L m", "a L"),
             ("GET L, SET a 1, DEL L", "a L"),
             ("SETNX L 1, GET a, EXPIRE L 9", "L a"),
         ] {
@@ -268,6 +272,8 @@ mod tests {
             ("INCR a, EXPIRE a 1", "INCR b", false, true),
             ("DEL a", "UNLINK b", false, true),
             ("SET a 1", "DEL lock", false, false),
+            ("HSET a f 1, HDEL a g", "SREM b m", false, false),
+            ("HDEL a f, EXPIRE a 9", "PEXPIRE b 0", false, false),
             ("HDEL a f", "DEL lock", false, false),
             ("DEL a, SADD a 1", "DEL lock", false, false),
             ("EXPIRE lock 9, SET a 1", "DEL lock", false, false),
