@@ -24,8 +24,8 @@ mod store;
 mod writer;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use driftkv_core::config::Mode;
@@ -47,6 +47,8 @@ use crate::security::PortKind;
 const BACKLOG: u32 = 1_024;
 /// How long the connections of a stopping node may take to finish what they have read.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(6);
+/// For so long, a batch of several keys begins further ones. The rest of the time is for its replies.
+const BATCH_GRACE: Duration = Duration::from_secs(4);
 
 /// What all connections share.
 struct RedisApi {
@@ -59,6 +61,7 @@ struct RedisApi {
     reap_after: Duration,
     port: u16,
     began: Instant,
+    stopping_since: OnceLock<Instant>,
     last_client_id: AtomicU64,
 }
 
@@ -95,6 +98,7 @@ impl Listener {
             reap_after: Duration::from_millis(config.reap_after_ms),
             port: config.listen_redis.port(),
             began: Instant::now(),
+            stopping_since: OnceLock::new(),
             last_client_id: AtomicU64::new(0),
         });
         for (database, allowance) in api.databases.iter().flat_map(|it| Allowance::ALL.map(|allowance| (it, allowance)))
@@ -143,6 +147,7 @@ impl RedisApi {
             }
         }
         drop(accepted);
+        self.stopping_since.get_or_init(Instant::now);
         stopping.send_replace(true);
         while open.join_next().await.is_some() {}
     }

@@ -187,7 +187,8 @@ impl Batch {
                 let start = outcomes.len();
                 // A future takes kilobytes, so those of a command with very many keys are not all made at once.
                 for part in stage.chunks(16 * IN_FLIGHT_MAX) {
-                    let runs: Vec<_> = part.iter().map(|(key, transaction)| store.run(key, transaction)).collect();
+                    let runs: Vec<_> =
+                        part.iter().map(|(key, transaction)| store.run_unless_stopping(key, transaction)).collect();
                     outcomes.extend(futures_util::stream::iter(runs).buffered(IN_FLIGHT_MAX).collect::<Vec<_>>().await);
                 }
                 if outcomes.iter().skip(start).any(Result::is_err) {

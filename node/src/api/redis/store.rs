@@ -16,7 +16,7 @@ use driftkv_proto::v1;
 use driftkv_wire::traceparent::Caller;
 use tokio::time::Instant;
 
-use super::RedisApi;
+use super::{BATCH_GRACE, RedisApi};
 use crate::fairness::{Client, ReplyReservation};
 use crate::security::AuthContext;
 
@@ -72,6 +72,23 @@ impl Store<'_> {
         self.count_replies(bytes)?;
         let reserve = |_| std::future::ready(self.client.reserve(bytes).map_err(|why| Failure::OverShare(why).into()));
         Ok((replies, self.repeat(reserve).await?))
+    }
+
+    /// Runs one of several transactions, unless a stop is about to cut the connection. Some clients would repeat
+    /// all of them if they got no reply.
+    pub(super) async fn run_unless_stopping(
+        &self,
+        key: &Bytes,
+        transaction: &Transaction,
+    ) -> Result<(Vec<Frame>, ReplyReservation), Fault> {
+        if self.api.stopping_since.get().is_some_and(|since| since.elapsed() > BATCH_GRACE) {
+            return Err(Fault::Failed {
+                kind: "ERR",
+                why: "the node stops, and has no time for all keys".to_owned(),
+                may_be_applied: false,
+            });
+        }
+        self.run(key, transaction).await
     }
 
     fn count_replies(&self, bytes: usize) -> Result<(), Fault> {

@@ -84,3 +84,21 @@ async fn a_stop_finishes_a_short_pipeline_of_transactions_and_answers_a_long_one
     assert!(cluster.nodes[0].ended(SOON).success());
     expect(&mut other, &[("SELECT 1", "OK"), (&format!("EXISTS k{}", answered[1] + 1), "0")]).await;
 }
+
+#[tokio::test]
+async fn a_stop_answers_a_block_that_it_cannot_finish() {
+    let mut cluster = start(Shape::of(3).with("--replica-timeout", "4s")).await;
+    inject(&cluster, "slow", "10m", "{kind: slow-disk, node: '*', mean: 20ms}").await;
+    let (mut busy, mut other) = (connect(&cluster, 0).await, connect(&cluster, 1).await);
+    expect(&mut busy, &[("MULTI", "OK")]).await;
+    for number in 0..2_000 {
+        expect(&mut busy, &[(&format!("SETNX k{number} v"), "QUEUED")]).await;
+    }
+    busy.send(b"EXEC\r\n").await.unwrap();
+    eventually("the block runs", async || (ask(&mut other, "EXISTS k0").await == "1").then_some(())).await;
+
+    signal(cluster.nodes[0].pid(), Signal::TERM);
+    let reply = busy.receive().await.unwrap().to_string();
+    assert!(reply.starts_with("ERR outcome unknown: the node stops"), "{reply}");
+    assert!(cluster.nodes[0].ended(SOON).success());
+}
