@@ -5,15 +5,13 @@ use std::time::Duration;
 
 use driftkv_judge::Verdict;
 use driftkv_lab::check::WriteAudit;
-use driftkv_load::plan::{Mix, Pace, Plan, Routing, Until, Writes};
+use driftkv_load::plan::{Mix, Plan, Routing, Until, Writes};
 use tempfile::TempDir;
 
 use super::trial::{Trial, clear, inject, monotonic, plan, trial};
 
 /// How long the load of a run lasts.
 const LASTS: Duration = Duration::from_secs(3);
-/// The last repetition of a run lasts so many times as long.
-const FACTOR_MAX: u32 = 9;
 /// Timeout of one attempt. It is short, so that many operations end with an unknown outcome.
 const TIMEOUT: Duration = Duration::from_millis(400);
 /// In some runs, a failed request is tried again for this long.
@@ -68,35 +66,27 @@ async fn an_honest_store_raises_no_alarm_with_faults_or_without() {
     let mut raised = Vec::new();
     for number in 0..runs() {
         let faults = FAULTS[number as usize % FAULTS.len()];
-        // A busy machine may do too few operations. The run is then repeated for longer, and all alarms count.
-        for factor in [1, 3, FACTOR_MAX] {
-            let mut plan = Plan { pace: Pace::Closed { until: Until::After(LASTS * factor) }, ..plan_of(number) };
-            plan.workload.bucket += &format!("-{factor}");
-            if !faults.is_empty() {
-                // The faults end while the load goes on, because what arrives late must not raise an
-                // alarm either.
-                inject(&cluster, &plan.workload.bucket, &format!("{}s", 2 * factor), faults).await;
-            }
-            let trial = trial(&cluster, None, &plan, home.path()).await;
-            clear(&cluster).await;
-            cluster.all_reach_each_other().await;
-            let alarms = alarms(&trial);
-            let (run, end) = (&trial.run, &trial.end);
-            let promised: Vec<_> = run.properties.iter().filter(|judged| judged.is_expected == Some(true)).collect();
-            println!(
-                "honest run {number}: {} operations, {} of unknown outcome, {} reads of siblings, {} properties promised, {} alarms  {faults}",
-                run.operations,
-                end.unknown,
-                run.values.conflicts,
-                promised.len(),
-                alarms.len()
-            );
-            raised.extend(alarms.into_iter().map(|alarm| format!("run {number} ({faults}): {alarm}")));
-            if run.operations > 100 || factor == FACTOR_MAX {
-                assert!(run.operations > 100 && promised.len() >= 3, "{run}");
-                break;
-            }
+        if !faults.is_empty() {
+            // The faults end while the load goes on, because what arrives late must not raise an
+            // alarm either.
+            inject(&cluster, &format!("honest-{number}"), "2s", faults).await;
         }
+        let trial = trial(&cluster, None, &plan_of(number), home.path()).await;
+        clear(&cluster).await;
+        cluster.all_reach_each_other().await;
+        let alarms = alarms(&trial);
+        let (run, end) = (&trial.run, &trial.end);
+        let promised: Vec<_> = run.properties.iter().filter(|judged| judged.is_expected == Some(true)).collect();
+        println!(
+            "honest run {number}: {} operations, {} of unknown outcome, {} reads of siblings, {} properties promised, {} alarms  {faults}",
+            run.operations,
+            end.unknown,
+            run.values.conflicts,
+            promised.len(),
+            alarms.len()
+        );
+        assert!(run.operations > 100 && promised.len() >= 3, "{run}");
+        raised.extend(alarms.into_iter().map(|alarm| format!("run {number} ({faults}): {alarm}")));
     }
     assert!(raised.is_empty(), "{}", raised.join("\n\n"));
 }
