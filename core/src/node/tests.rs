@@ -473,6 +473,7 @@ mod copies;
 mod counted;
 mod damage;
 mod deletes;
+mod features;
 mod gets;
 mod index;
 mod layouts;
