@@ -1,13 +1,15 @@
 //! Runs the whole controller with its watches (`run`). It crashes at a random call, and a new one
 //! takes over.
-//! The result must be the same as in `trials`. The table shows the number of the call. A seed would
-//! not help to repeat a run, because the order of watches varies.
+//! The result must be the same as in `trials`. `SEED` (1) chooses the number of the call, which the
+//! table shows. The order of watches varies all the same.
 
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use driftkv_operator::controller::run::run;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 use tokio::sync::watch;
 
 use crate::site::{IMAGES, Operator, TestCluster};
@@ -47,8 +49,10 @@ async fn converge(
     image: usize,
 ) -> Result<String, String> {
     let expected = references.get(&(operation, image)).ok_or("no run without faults to compare with")?;
-    let at = rand::random_range(CALLS);
-    let fault = if rand::random() { Fault::CrashBefore } else { Fault::CrashAfter };
+    let seed: u64 = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
+    let mut rng = SmallRng::seed_from_u64(seed.wrapping_add(operation as u64));
+    let at = rng.random_range(CALLS);
+    let fault = if rng.random() { Fault::CrashBefore } else { Fault::CrashAfter };
     let began = Instant::now();
     let first = site.operator(Some((at, fault)));
     let calls = until(site, &first, began, None).await;

@@ -4,6 +4,8 @@ use driftkv_harness::mounts::{Kind, Volume};
 use driftkv_harness::numbered::Keys;
 use driftkv_harness::overwrites::Overwrites;
 use driftkv_proto::client::GetOptions;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
 use super::{restart, start_on};
 use crate::store::alone;
@@ -52,8 +54,9 @@ async fn a_loss_of_power_under_load_loses_nothing(kind: Kind) {
     let (keys, client) = (Keys::of("b", 8_000), cluster.client(0));
     keys.put_all(&client, 0..200, 0).await;
     let mut load = Overwrites::start(&cluster, keys, 0..100, 100..200);
+    let mut rng = SmallRng::seed_from_u64(crate::storm::setting("SEED", 1));
     for _ in 0..5 {
-        load.more(rand::random_range(100..400)).await;
+        load.more(rng.random_range(100..400)).await;
         volume.lose_power(|| cluster.nodes[0].kill());
         restart(&mut cluster).await;
     }
