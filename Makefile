@@ -34,7 +34,7 @@ fix: ## write all generated files anew, apply what clippy can, format
 test: ## the quick tests, which need only Rust and a C compiler; with P=store, commands, kubernetes or lab all tests of one product; with T=storm those of one suite and what they print
 	@tests/run '$(or $(T),$(if $(P),,--quick))'
 
-test-all: ## all Rust tests that need neither root nor Kubernetes, with their full numbers of cases; uses cargo-nextest if it is installed
+test-all: ## the Rust tests of all crates, also on real processes, with their full numbers of cases; uses cargo-nextest if it is installed
 	@tests/run '$(T)'
 
 TIERS := tier-gate tier-simulation tier-clients tier-kubernetes tier-operator tier-operations
@@ -71,8 +71,12 @@ race: ## the same keys and values on driftkv, etcd, Cassandra and Valkey in turn
 	cargo build --release --locked -p driftkv-node -p driftkv-bench --features driftkv-bench/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-.PHONY: test-long-seeds test-long-rest
-test-long: test-long-rest test-long-seeds ## for hours, much more of what chance decides: seeds, storms, crashes of the log, mutated input, histories, pairs and faults of the operator; also the upgrades from release 0.3.0
+.PHONY: test-long-upgrades test-long-seeds test-long-rest
+test-long: test-long-upgrades test-long-rest test-long-seeds ## for hours, much more of what chance decides: seeds, storms, crashes of the log, mutated input, histories, pairs and faults of the operator; also the upgrades from release 0.3.0
+
+test-long-upgrades:
+	tests/run rolling_0_3_0
+	tests/e2e/run --released 0.3.0
 
 test-long-seeds:
 	SEEDS=20000 cargo run --locked --profile sim -p driftkv-sim --bin sim
@@ -82,14 +86,16 @@ test-long-seeds:
 
 # The tiers always try the same cases, so this is where new ones are drawn.
 test-long-rest: export PROPTEST_RNG_SEED := $(or $(PROPTEST_RNG_SEED),$(shell date +%s))
+test-long-rest: export SEED = $(PROPTEST_RNG_SEED)
 test-long-rest:
 	@echo "PROPTEST_RNG_SEED=$$PROPTEST_RNG_SEED repeats the cases of this run."
-	tests/run rolling_0_3_0
 	REDIS_SEQUENCES=10000 tests/clients/run sequences
 	tests/run --units
-	SEED=$$PROPTEST_RNG_SEED STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
+	tests/run damage
+	tests/run file_systems
+	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
 	cargo build --release --locked -p driftkv-node --bin driftkv-node
-	SEED=$$PROPTEST_RNG_SEED STORM_SECONDS=300 MAP_ROLLOUTS=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run regions
+	STORM_SECONDS=300 MAP_ROLLOUTS=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run regions
 	MAP_ROLLOUTS=50 COUNTER_SECONDS=60 COUNTER_INCREMENTS=1000000 COUNTER_CRASHES=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run maps
 	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::old -- --nocapture
 	CRASH_POINTS=1000000 DAMAGE_TRIALS=2000 cargo test --release --locked -p driftkv-log -- --nocapture
@@ -97,7 +103,6 @@ test-long-rest:
 	JUDGE_HISTORIES=100000 cargo test --locked -p driftkv-judge judges
 	JUDGED_RUNS=20 NEXTEST_PROFILE=long tests/run judged
 	PAIRS=all NEXTEST_PROFILE=long tests/run pairs
-	tests/e2e/run --released 0.3.0
 	CALLS=all cargo test --locked --workspace --features e2e --test control_plane
 
 .PHONY: book

@@ -28,6 +28,11 @@ jobs:
     needs: version
     uses: ./.github/workflows/as-root.yaml
 
+  old-upgrades:
+    needs: version
+    uses: ./.github/workflows/as-root.yaml
+    with: {targets: '["test-long-upgrades"]'}
+
   archives:
     needs: version
     strategy:
@@ -48,7 +53,7 @@ jobs:
         retention-days: 7
 
   image:
-    needs: [ci, tiers, archives]
+    needs: [ci, tiers, old-upgrades, archives]
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     permissions:
