@@ -103,7 +103,7 @@ fn clear_text(site: &TestCluster) {
 fn anonymous(site: &TestCluster) {
     let (pod, ca) = (site.pod("demo-0"), &secrets::read(site, "admin")["ca.crt"]);
     let calls = anonymous::gets_only_health_and_metrics(pod["status"]["podIP"].as_str().expect("an address"), ca);
-    // hyper can leave a request waiting for ever if another thread ends its connection (hyperium/hyper#4122).
+    // With several threads, a request can hang when its connection ends. The likely cause is hyperium/hyper#4122.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     say(format!("{} calls without a token refused", runtime.block_on(calls)));
 }
