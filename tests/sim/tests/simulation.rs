@@ -77,10 +77,32 @@ fn regions_keep_their_promises() {
     hold(200, &[mode(Mode::Regions)], |&Counts { mut regions, .. }| regions.all().all(|count| *count > 10));
 }
 
-#[test]
-fn each_mode_outlives_damage() {
-    let options = Mode::ALL.map(|it| Options { has_damage: true, ..mode(it) });
-    hold(100, &options, |all| all.damage.iter().all(|count| *count > 10));
+/// Each mode has a test of its own, because one test for all would near the timeout on a slow machine.
+macro_rules! outlive_damage {
+    ($($test:ident: $mode:ident,)*) => {
+        const _: [Mode; Mode::ALL.len()] = [$(Mode::$mode),*];
+        $(#[test]
+        fn $test() {
+            outlives_damage(Mode::$mode);
+        })*
+    };
+}
+
+outlive_damage! {
+    leaderless_clusters_outlive_damage: Leaderless,
+    clusters_with_a_leader_outlive_damage: Leader,
+    changes_of_members_outlive_damage: Members,
+    reaping_outlives_damage: Reaping,
+    copied_disks_outlive_damage: Copies,
+    maps_outlive_damage: Maps,
+    redis_keys_outlive_damage: Redis,
+    regions_outlive_damage: Regions,
+}
+
+/// The leaderless runs alone must meet each kind of damage and of healing.
+fn outlives_damage(of: Mode) {
+    let options = Options { has_damage: true, ..mode(of) };
+    hold(100, &[options], |all| of != Mode::Leaderless || all.damage.iter().all(|count| *count > 10));
 }
 
 #[test]
