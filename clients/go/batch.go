@@ -29,7 +29,8 @@ type batch struct {
 	goroutines sync.WaitGroup
 	quick      time.Duration
 	// queue is held by the one worker that waits for room, so that a large key is not passed for ever.
-	queue sync.Mutex
+	// It is a channel, because waiting for a mutex would stop the simulated clock of the tests.
+	queue chan struct{}
 
 	mutex             sync.Mutex
 	hasRoom           sync.Cond
@@ -89,7 +90,8 @@ func (b *Bucket) each(ctx context.Context, keys []string, s *settings, size func
 func newBatch(ctx context.Context, s *settings) (*batch, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	b := &batch{
-		ctx: ctx, quick: min(s.timeout/8, quickMax), bytesLimit: inFlightBytesLeast,
+		queue: make(chan struct{}, 1),
+		ctx:   ctx, quick: min(s.timeout/8, quickMax), bytesLimit: inFlightBytesLeast,
 		sessions: map[sessionKey]*session{}, progress: map[sessionKey]*moment{},
 	}
 	b.hasRoom.L = &b.mutex
@@ -101,8 +103,8 @@ func newBatch(ctx context.Context, s *settings) (*batch, func()) {
 
 // await waits for room. It needs no context, because the keys that take the room end with theirs.
 func (b *batch) await(size func() int) *turn {
-	b.queue.Lock()
-	defer b.queue.Unlock()
+	b.queue <- struct{}{}
+	defer func() { <-b.queue }()
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
 	for b.bytes > 0 && b.bytes+size() > b.bytesLimit {

@@ -33,6 +33,8 @@ const (
 type dialer struct {
 	credentials *credentials
 	lookUp      func(ctx context.Context, host string) ([]string, error)
+	// options lets tests replace the network.
+	options []grpc.DialOption
 }
 
 type connection struct {
@@ -55,7 +57,7 @@ func (d dialer) dial(address string) (*connection, error) {
 		security = followingTLS{grpccredentials.NewTLS(nil), d.credentials}
 	}
 	target := url.URL{Scheme: c.redialer.Scheme(), Path: "/" + address}
-	channel, err := grpc.NewClient(target.String(),
+	options := []grpc.DialOption{
 		grpc.WithResolvers(&c.redialer),
 		grpc.WithTransportCredentials(observing{security, c}),
 		grpc.WithNoProxy(),
@@ -70,7 +72,8 @@ func (d dialer) dial(address string) (*connection, error) {
 		grpc.WithStaticStreamWindowSize(windowBytes),
 		grpc.WithStaticConnWindowSize(windowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
-	)
+	}
+	channel, err := grpc.NewClient(target.String(), append(options, d.options...)...)
 	if err != nil {
 		return nil, invalid("cannot use the address %q: %v", address, err)
 	}

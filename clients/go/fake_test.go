@@ -4,7 +4,6 @@ package driftkv
 
 import (
 	"context"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -51,9 +50,8 @@ type received struct {
 }
 
 func serve(t testing.TB, answer answer, options ...grpc.ServerOption) *fake {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	f := &fake{address: listener.Addr().String(), server: grpc.NewServer(options...), answer: answer}
+	listener, address := listen(t, "127.0.0.1", "0")
+	f := &fake{address: address, server: grpc.NewServer(options...), answer: answer}
 	pb.RegisterKvServer(f.server, f)
 	f.health = healthserver.NewServer()
 	f.health.SetServingStatus(pb.Kv_ServiceDesc.ServiceName, healthpb.HealthCheckResponse_SERVING)
@@ -203,7 +201,7 @@ func (f *fake) Session(stream grpc.BidiStreamingServer[pb.SessionRequest, pb.Ses
 
 func connect(t testing.TB, addresses string, options ...ClientOption) *Bucket {
 	t.Helper()
-	client, err := Connect(addresses, append([]ClientOption{WithTimeout(patience), WithZone("")}, options...)...)
+	client, err := Connect(addresses, append([]ClientOption{WithTimeout(patience), WithZone(""), onNetworkOf(t)}, options...)...)
 	must(t, err)
 	t.Cleanup(func() { client.Close() })
 	return client.Bucket("b")

@@ -64,40 +64,43 @@ func TestALargeValueStaysOutOfTheSession(t *testing.T) {
 }
 
 func TestKeysThatWaitAreGivenUpWhenNoneSucceeds(t *testing.T) {
-	values := map[string][]byte{}
-	for _, key := range numbers(3 * inFlightMax) {
-		values[key] = nil
-	}
-	err := connect(t, serve(t, silent).address).PutMany(t.Context(), values, WithTimeout(50*time.Millisecond))
-	some, _ := errors.AsType[*KeysError](err)
-	equal(t, "failed keys", len(some.Failed), len(values))
-	inDoubt := 0
-	for _, err := range some.Failed {
-		equal(t, "ran out of time", errors.Is(err, context.DeadlineExceeded), true)
-		if errors.Is(err, ErrMaybeApplied) {
-			inDoubt++
+	simulated(t, func(t *testing.T) {
+		values := map[string][]byte{}
+		for _, key := range numbers(3 * inFlightMax) {
+			values[key] = nil
 		}
-	}
-	equal(t, "only the first keys were sent", inDoubt <= inFlightMax, true)
+		err := connect(t, serve(t, silent).address).PutMany(t.Context(), values, WithTimeout(50*time.Millisecond))
+		some, _ := errors.AsType[*KeysError](err)
+		equal(t, "failed keys", len(some.Failed), len(values))
+		inDoubt := 0
+		for _, err := range some.Failed {
+			equal(t, "ran out of time", errors.Is(err, context.DeadlineExceeded), true)
+			if errors.Is(err, ErrMaybeApplied) {
+				inDoubt++
+			}
+		}
+		equal(t, "only the first keys were sent", inDoubt <= inFlightMax, true)
+	})
 }
 
 // The link takes 3 s for all values, and the timeout is 2 s.
 func TestABatchOnASlowLinkOutlastsItsTimeout(t *testing.T) {
-	t.Parallel()
-	value, keys := make([]byte, 40<<10), numbers(15)
-	values := map[string][]byte{}
-	for _, key := range keys {
-		values[key] = value
-	}
-	slow := func(answer answer) *Bucket {
-		p := (&proxy{bytesPerTick: 2 << 10}).before(t, serve(t, answer))
-		return connect(t, p.address, WithoutRouting(), WithTimeout(2*time.Second))
-	}
-	writer, written := slow(inTurn()), make(chan error, 1)
-	go func() { written <- writer.PutMany(t.Context(), values) }()
-	found, err := slow(always(holding(string(value)))).GetMany(t.Context(), keys)
-	must(t, errors.Join(err, <-written))
-	equal(t, "values", len(found), len(keys))
+	simulated(t, func(t *testing.T) {
+		value, keys := make([]byte, 40<<10), numbers(15)
+		values := map[string][]byte{}
+		for _, key := range keys {
+			values[key] = value
+		}
+		slow := func(answer answer) *Bucket {
+			p := (&proxy{bytesPerTick: 2 << 10}).before(t, serve(t, answer))
+			return connect(t, p.address, WithoutRouting(), WithTimeout(2*time.Second))
+		}
+		writer, written := slow(inTurn()), make(chan error, 1)
+		go func() { written <- writer.PutMany(t.Context(), values) }()
+		found, err := slow(always(holding(string(value)))).GetMany(t.Context(), keys)
+		must(t, errors.Join(err, <-written))
+		equal(t, "values", len(found), len(keys))
+	})
 }
 
 func TestTheBytesInFlightFollowTheSpeedOfTheKeys(t *testing.T) {
@@ -117,14 +120,16 @@ func TestTheBytesInFlightFollowTheSpeedOfTheKeys(t *testing.T) {
 }
 
 func TestLargeValuesWaitForRoom(t *testing.T) {
-	values := map[string][]byte{}
-	for _, key := range numbers(20) {
-		values[key] = make([]byte, inFlightBytesLeast)
-	}
-	err := connect(t, serve(t, silent).address).PutMany(t.Context(), values, WithTimeout(100*time.Millisecond))
-	some, _ := errors.AsType[*KeysError](err)
-	inDoubt := slices.DeleteFunc(some.Unwrap(), func(err error) bool { return !errors.Is(err, ErrMaybeApplied) })
-	equal(t, "all failed, and at most one was sent", len(some.Failed) == len(values) && len(inDoubt) <= 1, true)
+	simulated(t, func(t *testing.T) {
+		values := map[string][]byte{}
+		for _, key := range numbers(20) {
+			values[key] = make([]byte, inFlightBytesLeast)
+		}
+		err := connect(t, serve(t, silent).address).PutMany(t.Context(), values, WithTimeout(100*time.Millisecond))
+		some, _ := errors.AsType[*KeysError](err)
+		inDoubt := slices.DeleteFunc(some.Unwrap(), func(err error) bool { return !errors.Is(err, ErrMaybeApplied) })
+		equal(t, "all failed, and at most one was sent", len(some.Failed) == len(values) && len(inDoubt) <= 1, true)
+	})
 }
 
 func TestALargeKeyThatIsRefusedHoldsUpNoOther(t *testing.T) {

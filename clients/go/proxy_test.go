@@ -14,6 +14,7 @@ import (
 
 type proxy struct {
 	address string
+	network *network
 	// admits returns when the connection with this number, counted from 1, may go on. It may be nil.
 	admits func(number int64)
 	// bytesPerTick limits each direction to so many bytes in 10 ms, unless it is zero.
@@ -25,10 +26,9 @@ type proxy struct {
 
 // before starts p in front of f.
 func (p *proxy) before(t *testing.T, f *fake) *proxy {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	listener, address := listen(t, "127.0.0.1", "0")
 	t.Cleanup(func() { listener.Close() })
-	p.address = listener.Addr().String()
+	p.address, p.network = address, networkOf(t)
 	go func() {
 		for {
 			near, err := listener.Accept()
@@ -47,7 +47,7 @@ func (p *proxy) serve(near net.Conn, number int64, address string) {
 	if p.admits != nil {
 		p.admits(number)
 	}
-	if far, err := net.Dial("tcp", address); err == nil {
+	if far, err := p.network.dial(context.Background(), address); err == nil {
 		defer far.Close()
 		go p.pass(near, far, number)
 		p.pass(far, near, number)
@@ -74,7 +74,11 @@ func (p *proxy) pass(to io.Writer, from io.Reader, number int64) {
 }
 
 // silence makes the connections that are open now swallow everything, as when a NAT forgets them.
-func (p *proxy) silence() { p.silenced.Store(p.accepted.Load()) }
+func (p *proxy) silence() {
+	// A simulated clock must move on, or the last reply would be as recent as the next call.
+	<-time.After(time.Millisecond)
+	p.silenced.Store(p.accepted.Load())
+}
 
 // gate returns a function that blocks until the other one is called, or the test ends.
 func gate(t *testing.T) (pass, open func()) {
@@ -95,7 +99,11 @@ func named(address string, lookUp func() ([]string, error)) (string, ClientOptio
 // silentTwin takes connections at the port of address on 127.0.0.2, and never answers.
 func silentTwin(t *testing.T, address string) {
 	_, port, _ := net.SplitHostPort(address)
-	listener, err := net.Listen("tcp", "127.0.0.2:"+port)
-	must(t, err)
+	listener, _ := listen(t, "127.0.0.2", port)
 	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			defer conn.Close()
+		}
+	}()
 }

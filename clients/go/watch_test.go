@@ -122,18 +122,19 @@ func TestAWatchWaitsHalfAsLongOnceAfterACallThatWasCut(t *testing.T) {
 }
 
 func TestAfterItsFirstStateAWatchOutlastsItsTimeout(t *testing.T) {
-	t.Parallel()
-	var attempts atomic.Int64
-	// The pauses after so many failures add up to more than the timeout.
-	f := serve(t, firstThen(func(context.Context, proto.Message) any {
-		if attempts.Add(1) <= 13 {
-			return refusal(ErrQuorumNotReached)
-		}
-		return changed("last")
-	}))
-	values, err := shown(connect(t, f.address).Watch(t.Context(), "k", WithTimeout(2*time.Second)))
-	must(t, err)
-	equal(t, "values", values, "first last")
+	simulated(t, func(t *testing.T) {
+		var attempts atomic.Int64
+		// The pauses after so many failures add up to more than the timeout.
+		f := serve(t, firstThen(func(context.Context, proto.Message) any {
+			if attempts.Add(1) <= 13 {
+				return refusal(ErrQuorumNotReached)
+			}
+			return changed("last")
+		}))
+		values, err := shown(connect(t, f.address).Watch(t.Context(), "k", WithTimeout(2*time.Second)))
+		must(t, err)
+		equal(t, "values", values, "first last")
+	})
 }
 
 func TestAProxyWithoutARouteIsNotTakenForOldNodes(t *testing.T) {
@@ -152,7 +153,6 @@ func TestAProxyWithoutARouteIsNotTakenForOldNodes(t *testing.T) {
 }
 
 func TestWhatEndsAWatchWithAnError(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		answer       answer
 		values, text string
@@ -164,39 +164,42 @@ func TestWhatEndsAWatchWithAnError(t *testing.T) {
 		"a revoked right": {firstThen(always(refusal(ErrPermissionDenied))), "first", "", ErrPermissionDenied},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			values, err := shown(connect(t, serve(t, c.answer).address).Watch(t.Context(), "k", WithTimeout(2*time.Second)))
-			equal(t, "values", values, c.values)
-			matches(t, err, c.code)
-			equal(t, err.Error()+" has the advice", strings.Contains(err.Error(), c.text), true)
+			simulated(t, func(t *testing.T) {
+				values, err := shown(connect(t, serve(t, c.answer).address).Watch(t.Context(), "k", WithTimeout(2*time.Second)))
+				equal(t, "values", values, c.values)
+				matches(t, err, c.code)
+				equal(t, err.Error()+" has the advice", strings.Contains(err.Error(), c.text), true)
+			})
 		})
 	}
 }
 
 func TestAWatchThatHasHadAStateOutlastsAProxyWithoutARoute(t *testing.T) {
-	t.Parallel()
-	routedAt := sync.OnceValue(func() time.Time { return time.Now().Add(2 * brief) })
-	node := serve(t, firstThen(func(context.Context, proto.Message) any {
-		if time.Now().Before(routedAt()) {
-			return errUnknownCall
-		}
-		return changed("last")
-	}))
-	values, err := shown(connect(t, node.address, WithTimeout(brief)).Watch(t.Context(), "k"))
-	must(t, err)
-	equal(t, "values", values, "first last")
+	simulated(t, func(t *testing.T) {
+		routedAt := sync.OnceValue(func() time.Time { return time.Now().Add(2 * brief) })
+		node := serve(t, firstThen(func(context.Context, proto.Message) any {
+			if time.Now().Before(routedAt()) {
+				return errUnknownCall
+			}
+			return changed("last")
+		}))
+		values, err := shown(connect(t, node.address, WithTimeout(brief)).Watch(t.Context(), "k"))
+		must(t, err)
+		equal(t, "values", values, "first last")
+	})
 }
 
 func TestAWatchLeavesAConnectionThatDoesNotOpen(t *testing.T) {
-	t.Parallel()
-	hang, _ := gate(t)
-	paused := (&proxy{admits: func(int64) { hang() }}).before(t, serve(t, silent))
-	addresses := []string{serve(t, firstThen(always(errLost))).address, paused.address, serve(t, always(changed("last"))).address}
-	ctx, cancel := context.WithTimeout(t.Context(), connectTimeout*3/4)
-	defer cancel()
-	values, err := shown(connect(t, strings.Join(addresses, ","), WithoutRouting(), WithTimeout(brief)).Watch(ctx, "k"))
-	must(t, err)
-	equal(t, "values", values, "first last")
+	simulated(t, func(t *testing.T) {
+		hang, _ := gate(t)
+		paused := (&proxy{admits: func(int64) { hang() }}).before(t, serve(t, silent))
+		addresses := []string{serve(t, firstThen(always(errLost))).address, paused.address, serve(t, always(changed("last"))).address}
+		ctx, cancel := context.WithTimeout(t.Context(), connectTimeout*3/4)
+		defer cancel()
+		values, err := shown(connect(t, strings.Join(addresses, ","), WithoutRouting(), WithTimeout(brief)).Watch(ctx, "k"))
+		must(t, err)
+		equal(t, "values", values, "first last")
+	})
 }
 
 func TestADeadlineBeforeTheFirstStateIsAnError(t *testing.T) {
