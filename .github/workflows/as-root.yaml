@@ -51,6 +51,11 @@ jobs:
       run: sudo apt-get remove --yes containerd.io
     - name: Free the disk of toolchains that we do not use
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+    - name: Install the file systems of the long tests
+      if: matrix.target == 'test-long-rest'
+      run: |
+        sudo apt-get update
+        sudo apt-get install --yes e2fsprogs xfsprogs btrfs-progs bindfs fuse-overlayfs fuse3
     - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" make "$MAKE_TARGET"
     - name: Let the cache read what root has built
       if: always()
