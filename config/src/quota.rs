@@ -1,5 +1,5 @@
 //! How much a bucket or a user may store.
-//! Not here: counting and refusing (`core/src/serve/quotas.rs`).
+//! Not here: counting and refusing (`node/core/src/serve/quotas.rs`).
 
 /// The limits for the whole cluster, in which each key counts once. `None` is no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

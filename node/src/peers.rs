@@ -13,7 +13,7 @@
 //! whether this node may dial at all (`peers/place`), and the service that accepts streams (`api/peer`).
 //!
 //! # Life of a change of the layout
-//! 1. `api/admin` hands the order to core, where the members vote on it (`core/src/cluster/change.rs`). Before
+//! 1. `api/admin` hands the order to core, where the members vote on it (`node/core/src/cluster/change.rs`). Before
 //!    `driftkv layout` names a new peer address, it has the nodes try it (`peers/probe`).
 //! 2. When core has adopted the layout, [`Peers`] dials the new addresses.
 //! 3. A node at another address may be a copy, so it dials nobody. `driftkv up`, `driftkv bootstrap` and the operator

@@ -15,7 +15,7 @@
 //! 2. At a start, `server/opening` opens the store on a thread of its own, and converts old data first. Meanwhile
 //!    `api/startup_gate` answers calls with the progress, which the operator and `driftkv up` read.
 //! 3. For a damaged record, `disk` answers `Found::Damaged`, and core heals it from the other replicas
-//!    (`core/src/repair/healing.rs`). `driftkv-node salvage` exports a directory that does not open.
+//!    (`node/core/src/repair/healing.rs`). `driftkv-node salvage` exports a directory that does not open.
 pub mod anew;
 pub mod buckets;
 pub mod convert;

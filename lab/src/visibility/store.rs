@@ -1,5 +1,5 @@
 //! The WARS model with the rules of this store. It differs from the paper in these points
-//! (core/src/serve/coordinator.rs, coordinator/put.rs, coordinator/get.rs):
+//! (node/core/src/serve/coordinator.rs, coordinator/put.rs, coordinator/get.rs):
 //! - An owner coordinates a put. This is the node that was asked, if it is an owner. Otherwise that
 //!   node forwards the put to the first owner, and the answer has to travel back. The coordinator
 //!   is a replica. It has the write at once, and its own acknowledgement only waits for its disk.

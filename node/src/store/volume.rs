@@ -1,7 +1,7 @@
 //! Watches the free space of the volume that holds the data directory.
 //! A thread of its own asks the system every second, and at once if the engine wants to know. So
 //! nothing that a request waits for depends on the answer, which a broken disk may never give.
-//! Not here: what a node with a full disk refuses, which core decides (`core/src/serve/admission.rs`).
+//! Not here: what a node with a full disk refuses, which core decides (`node/core/src/serve/admission.rs`).
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

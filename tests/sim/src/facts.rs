@@ -3,7 +3,7 @@
 //! Invariant: facts come from messages, disks and clients. They never come from the memory of a
 //! node, which may be wrong.
 //! The highest counter of an actor stands for all of its earlier events too, because states travel
-//! whole (`core/src/data/causality.rs`).
+//! whole (`node/core/src/data/causality.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

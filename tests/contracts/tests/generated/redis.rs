@@ -4,7 +4,7 @@ use driftkv_core::redis::{Allowance, COMMANDS};
 use driftkv_node::api::redis::SERVER_COMMANDS;
 
 const HEAD: &str = "\
-<!-- `make fix` writes this page. To change it, change the tables in core/src/data/redis and node/src/api/redis. -->
+<!-- `make fix` writes this page. To change it, change the tables in node/core/src/data/redis and node/src/api/redis. -->
 
 # Redis commands
 

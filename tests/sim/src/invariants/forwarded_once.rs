@@ -1,6 +1,6 @@
 //! The receiver of a forwarded put runs or refuses it and never forwards it again. So a node
 //! forwards a put at most as often as clients sent it that put.
-//! Source: docs/design.md, Put, and `core/src/serve/coordinator/forward.rs`.
+//! Source: docs/design.md, Put, and `node/core/src/serve/coordinator/forward.rs`.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! All dots of one request id are one write. Readers see one sibling with the value that was sent.
 //! A primary mints a dot for the request at most once per boot, unless damage has taken what it knew of it.
 //! A request that was certainly refused wrote nothing.
-//! Source: docs/design.md, Put, and `Failure` in `core/src/shared/effect.rs`.
+//! Source: docs/design.md, Put, and `Failure` in `node/core/src/shared/effect.rs`.
 
 use std::collections::BTreeSet;
 

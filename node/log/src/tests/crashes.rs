@@ -158,7 +158,7 @@ fn a_segment_that_is_begun_twice_on_a_full_disk_never_counts_without_its_first_f
 /// The log of a node of release 0.3.0, and what it holds.
 fn of_format_3(node: u64) -> (State, History) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Simulated::with(State::default()));
-    let archive = include_bytes!("../../../tests/fixtures/merged-0.3.0.tar.gz");
+    let archive = include_bytes!("../../../../tests/fixtures/merged-0.3.0.tar.gz");
     tar::Archive::new(flate2::read::GzDecoder::new(&archive[..])).unpack(&folder).unwrap();
     let real: &dyn Disk = &crate::Folder::read_only(&folder.path().join(format!("n{node}/log")));
     for (file, bytes) in real.list().unwrap() {
