@@ -1,6 +1,6 @@
 //! The two programs that offer driftkv's commands: `driftkv`, and `kubectl-driftkv` for clusters on Kubernetes.
 //! Invariant: exit codes are those that `--help` lists.
-//! Not here: the commands themselves (`cli/commands`, `lab/commands` and `operator/kubectl`).
+//! Not here: the commands themselves (`cli/commands`, `cli/lab` and `cli/kubectl`).
 
 mod args;
 

@@ -17,7 +17,7 @@
 //! 3. Each node adopts its folder (`node/src/security/reload.rs`). Sessions authenticate their caller again, and links
 //!    move to new streams. Then `Status` reports the folder's hash, which allows the next step.
 //! 4. A client follows the user's folder (`proto/src/client/credentials.rs`), and an open Session sends the new token.
-//!    The plugin reads a Secret instead (`operator/kubectl/src/credentials.rs`).
+//!    The plugin reads a Secret instead (`cli/kubectl/src/credentials.rs`).
 
 mod certificates;
 mod redis;

@@ -3,7 +3,7 @@
 //! Invariants: the address has the secret, so it is never written to a file that others can read. Nodes that do not
 //! answer never end the command.
 //! Not here: the server and its page (`driftkv_dashboard`), the nodes and faults of this program
-//! (`dashboard/direct.rs`) and of the plugin (`operator/kubectl`).
+//! (`dashboard/direct.rs`) and of the plugin (`cli/kubectl`).
 
 pub(crate) mod direct;
 

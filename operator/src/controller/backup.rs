@@ -9,7 +9,7 @@
 //! 3. Each snapshot and its content carry what a restore needs (`plan/recorded.rs`, `crd/snapshot.rs`). A second
 //!    controller looks after KVBackups that have no cluster or are complete (`backup/alone.rs`).
 //! 4. `plan/restore.rs` checks the snapshots before `backup/restore.rs` makes claims of them. The plugin first imports
-//!    those of another namespace, also of a deleted one (`operator/kubectl/src/restore/`).
+//!    those of another namespace, also of a deleted one (`cli/kubectl/src/restore/`).
 //! 5. `plan/retention.rs` chooses old backups among those of the schedule (`plan/authorship.rs`), and
 //!    `plan/leftovers.rs` the unfinished snapshots of failed ones.
 

@@ -9,7 +9,7 @@ import { onlyFault } from "./faults.js";
 
 /**
  * @import { Locator } from "playwright-core"
- * @import { Inspection } from "../../../dashboard/page/api.js"
+ * @import { Inspection } from "../../../cli/dashboard/page/api.js"
  * @import { Scene } from "../support/scene.js"
  */
 

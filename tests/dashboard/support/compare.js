@@ -8,7 +8,7 @@ import { colouredOwners, markedPartitions, pinnedPartitions } from "./drawing.js
 import { eventually } from "./wait.js";
 
 /**
- * @import { Held, Inspection } from "../../../dashboard/page/api.js"
+ * @import { Held, Inspection } from "../../../cli/dashboard/page/api.js"
  * @import { Scene } from "./scene.js"
  */
 

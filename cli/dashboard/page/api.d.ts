@@ -1,5 +1,5 @@
 // The calls of the dashboard's server, and the JSON that they take and give. `make fix` writes this file from
-// the types in dashboard/src/api.
+// the types in cli/dashboard/src/api.
 //
 // Each call is `POST /api/NAME` with a JSON body. The header `Driftkv-Secret` carries the fragment of the
 // page's address, without the `#`. Points in time count milliseconds since 1970 by the server's clock.

@@ -12,7 +12,7 @@
 //! Invariants: all that is shown was observed. No token reaches the page. Nodes are asked only while a page asks.
 //!
 //! # Life of a picture
-//! 1. A program starts the server with its [`Cluster`] (`dashboard.rs` in `cli/commands` and in `operator/kubectl`).
+//! 1. A program starts the server with its [`Cluster`] (`dashboard.rs` in `cli/commands` and in `cli/kubectl`).
 //! 2. One task for each node polls its status (`watch/node.rs`). The answers make a picture, which is judged by the
 //!    same rules as in `driftkv status` (`driftkv_admin::health`).
 //! 3. The page fetches a snapshot once a second (`page/base/watch.js`), and `page/ring/` and `page/panels/` draw it.
