@@ -1,6 +1,6 @@
 """Uses examples/cart as a browser does, on the secured cluster of its manifest.
 
-Not here: cuts and rollouts, which tests/kubernetes/tests/e2e/scenarios/shop.rs tries on Kubernetes.
+Not here: cuts and rollouts, which tests/e2e/tests/e2e/scenarios/shop.rs tries on Kubernetes.
 """
 
 import re

@@ -1,5 +1,5 @@
 # Rules for Prometheus. The chart puts them into a PrometheusRule (`monitoring.rules.enabled`); without the operator of Prometheus,
-# name this file in `rule_files`. tests/kubernetes/tests/kubernetes_suites/monitoring.rs compares every name and label with what the programs publish,
+# name this file in `rule_files`. tests/e2e/tests/kubernetes_suites/monitoring.rs compares every name and label with what the programs publish,
 # parses every expression, and looks for the heading that each runbook names.
 groups:
 - name: driftkv-clusters

@@ -192,7 +192,7 @@ status: {phase: Running, conditions: []}
     assert!(parse("apiVersion: v1\nkind: List\nitems: []\n").unwrap_err().contains("is empty"));
 }
 
-/// The API server refuses these, as `tests/kubernetes/tests/control_plane/refusals.rs` checks.
+/// The API server refuses these, as `tests/e2e/tests/control_plane/refusals.rs` checks.
 #[test]
 fn whatever_the_api_server_refuses_is_refused() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/e2e/bad");

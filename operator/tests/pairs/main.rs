@@ -11,7 +11,7 @@
 //! - `world` is the state of the model, and `api` its API server.
 //! - `workloads`, `storage` and `nodes` play the controllers, the storage driver and the nodes.
 //!
-//! Not here: calls that fail, and the validation of objects (`tests/kubernetes/tests/control_plane`).
+//! Not here: calls that fail, and the validation of objects (`tests/e2e/tests/control_plane`).
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 mod api;

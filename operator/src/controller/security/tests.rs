@@ -1,4 +1,4 @@
-//! The decisions about security, without an API server. `tests/kubernetes/tests/control_plane/security.rs` has their
+//! The decisions about security, without an API server. `tests/e2e/tests/control_plane/security.rs` has their
 //! order.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 

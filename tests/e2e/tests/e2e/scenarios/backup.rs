@@ -113,7 +113,7 @@ pub fn know_snapshots() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         if get(&["crd", "volumesnapshots.snapshot.storage.k8s.io"]).is_none() {
-            apply("default", include_str!("../../../../e2e/fixtures/volumesnapshots.yaml"));
+            apply("default", include_str!("../../../fixtures/volumesnapshots.yaml"));
         }
     });
 }

@@ -47,7 +47,7 @@ fn main() -> ExitCode {
         .map(|all| all.into_iter().filter(|(name, _)| is_chosen(name)).collect::<Vec<_>>());
     let is_unknown = |word: &&String| !alone.iter().chain(&beside).any(|(name, _)| name.contains(word.as_str()));
     if let Some(word) = words.iter().find(is_unknown) {
-        eprintln!("No scenario has {word:?} in its name. tests/kubernetes/tests/e2e/scenarios.rs lists them.");
+        eprintln!("No scenario has {word:?} in its name. tests/e2e/tests/e2e/scenarios.rs lists them.");
         return ExitCode::FAILURE;
     }
     if std::env::args().any(|word| word == "--list") {

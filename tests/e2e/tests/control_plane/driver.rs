@@ -16,7 +16,7 @@ pub const CLASS: &str = "elastic";
 pub fn install(plane: &Plane) {
     let class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": CLASS},
         "provisioner": "tests.driftkv.io/driver", "allowVolumeExpansion": true});
-    let text = format!("{}---\n{class}\n", include_str!("../../../e2e/fixtures/volumesnapshots.yaml"));
+    let text = format!("{}---\n{class}\n", include_str!("../../fixtures/volumesnapshots.yaml"));
     let file = plane.write("driver.yaml", &text).display().to_string();
     let crd = "crd/volumesnapshots.snapshot.storage.k8s.io";
     for words in [["apply", "-f", &file], ["wait", "--for=jsonpath={.status.conditions[1].status}=True", crd]] {

@@ -11,7 +11,7 @@ use crate::report::{say, skip};
 use crate::secrets;
 use crate::site::{PATIENCE, TestCluster, image, next_image};
 
-const POD: &str = include_str!("../../../../e2e/sessions/pod.yaml");
+const POD: &str = include_str!("../../../sessions/pod.yaml");
 const SPEC: &str = "security: {mode: Required, users: [{name: website, write: [sessions]}]}
 redis:
   databases:

@@ -1,6 +1,6 @@
 //! Backups that meet a move, a restore, retention, a forged label or their own past.
 //! Not here: all pairs of operations, in a model (`operator/tests/pairs`), and the real snapshot controller
-//! (`tests/kubernetes/tests/e2e/scenarios/restorable.rs`).
+//! (`tests/e2e/tests/e2e/scenarios/restorable.rs`).
 
 use driftkv_operator::crd::{BackupPhase, KVBackup, KVClusterStatus, LABEL_SCHEDULED};
 use k8s_openapi::api::apps::v1::StatefulSet;

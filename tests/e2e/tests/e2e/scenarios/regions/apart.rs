@@ -76,7 +76,7 @@ fn both_current(eu: &TestCluster, us: &TestCluster) -> u64 {
 }
 
 fn cluster_script(words: &[&str]) {
-    let said = kube::run(concat!(env!("CARGO_MANIFEST_DIR"), "/../e2e/cluster/cluster"), words, "");
+    let said = kube::run(concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/cluster"), words, "");
     assert!(said.is_ok, "cluster {words:?}: {said:?}");
 }
 
