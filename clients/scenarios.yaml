@@ -1,4 +1,4 @@
-# The behaviour that all clients share. tests/store/tests/clients runs each scenario through each driver (README.md).
+# The behaviour that all clients share. tests/clients/tests/clients runs each scenario through each driver (README.md).
 #
 # A scenario gets a new cluster in each of its `modes` (default: leaderless and leader), and a client that is given the
 # address of every node. A tap stands before each node of an unsecured cluster. It records the calls, can spoil them,
@@ -17,7 +17,7 @@
 #   soon      repeats the call until it is as expected
 # The taps also check every call. Its attempts keep their request id, and say `is_retry` after an unknown outcome.
 #
-# A step with `do` acts on the cluster or checks it. tests/store/tests/clients/scenario.rs explains each.
+# A step with `do` acts on the cluster or checks it. tests/clients/tests/clients/scenario.rs explains each.
 
 - name: put_replaces_and_delete_deletes
   steps:
