@@ -79,6 +79,14 @@ pub enum ReplyTo {
 }
 
 impl ReplyTo {
+    /// Waits until a unary call is cancelled. The requests of a session never are.
+    pub async fn cancelled(&mut self) {
+        match self {
+            ReplyTo::Once(to) => to.closed().await,
+            ReplyTo::Session { .. } => std::future::pending().await,
+        }
+    }
+
     /// Hands over the outcome. It is dropped if the client has gone.
     pub fn send(self, outcome: Outcome) {
         match self {
@@ -305,7 +313,7 @@ impl Handle {
 
     /// Hands over a client's request and waits for the outcome. If the engine ends without an
     /// answer, the error says that a put may have been applied.
-    pub async fn client(&self, request: Permitted, caller: Caller) -> Outcome {
+    async fn client(&self, request: Permitted, caller: Caller) -> Outcome {
         let is_put = request.is_put();
         let (to, outcome) = oneshot::channel();
         self.ask(request, caller, ReplyTo::Once(to))?;

@@ -1,4 +1,5 @@
 //! The way into the store for every client protocol. gRPC (`kv`) and HTTP (`http_api`) both call [`KvApi`].
+//! Sessions and the Redis API make core's requests themselves, and join the others in `submit`.
 //!
 //! A protocol authenticates its caller, describes the call in a [`CallInfo`], and passes a message of `kv.proto`. It
 //! gets the reply or a [`Refusal`]. So rights, limits, metrics and traces are the same for all protocols.
@@ -7,6 +8,7 @@
 //! Not here: decisions about a request, which core makes, and the pipelining of a session (`kv/session`).
 
 mod ring;
+mod submit;
 mod watch;
 
 use std::sync::Arc;
@@ -29,6 +31,7 @@ use super::refusal::Refusal;
 use crate::driver::Handle;
 use crate::fairness::{Client, FairSemaphore, ReplyReservation};
 use crate::security::AuthContext;
+pub(super) use submit::{Rejection, Submission};
 
 /// After this time a page of a listing ends, however few keys it has.
 const PAGE_TIME: Duration = Duration::from_secs(1);
@@ -184,8 +187,9 @@ impl KvApi {
         };
         *timeout_ms = call.timeout_ms(*timeout_ms);
         let quorum = Quorum::of(&request, &self.cluster, &self.buckets);
-        let request = call.pass.permit(name, request)?;
-        let reply = self.handle.client_waiting_for(request, call.trace, regions).await?;
+        let reply = self
+            .submit_and_wait(Submission { name, pass: &mut call.pass, request, trace: call.trace, regions })
+            .await?;
         match answer::reply(reply, id, quorum, self.handle.layout_version()) {
             Wire::Error(error) => Err(error.into()),
             reply => Ok(reply),

@@ -13,7 +13,7 @@ use super::{Handle, Outcome};
 use crate::security::Permitted;
 
 impl Handle {
-    /// The same as [`Handle::client`], but a put succeeds only when `regions` have it too.
+    /// Hands over a request and waits for its outcome. A put succeeds only when `regions` have it too.
     pub async fn client_waiting_for(&self, request: Permitted, caller: Caller, mut regions: Vec<String>) -> Outcome {
         let (Request::Put(put), false) = (request.request(), regions.is_empty()) else {
             return self.client(request, caller).await;

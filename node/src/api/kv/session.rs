@@ -17,8 +17,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use driftkv_core::buckets::Buckets;
-use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{Failure, Request};
 use driftkv_core::id::RequestId;
 use driftkv_proto::v1::session_reply::Reply as Wire;
@@ -31,9 +29,9 @@ use tokio_stream::Stream;
 use tonic::Status;
 
 use super::oversize;
-use crate::api::entry::KvApi;
+use crate::api::entry::{KvApi, Rejection, Submission};
 use crate::api::status;
-use crate::driver::{Answer, Handle, Outcome, ReplyTo};
+use crate::driver::{Answer, Outcome, ReplyTo};
 use crate::fairness::{Client, Unread};
 use crate::security::AuthContext;
 use driftkv_wire::answer::{self, Quorum};
@@ -64,9 +62,7 @@ pub struct Session {
     /// Why the requests cannot be read. The client gets this error after all earlier requests are
     /// answered.
     end: Option<Status>,
-    cluster: ClusterConfig,
-    buckets: Buckets,
-    handle: Handle,
+    api: KvApi,
     waiting: Waiting,
     /// The outcomes from the engine. The channel has capacity for every request in flight, so the
     /// engine never waits for a session.
@@ -93,17 +89,14 @@ impl Session {
         client: Option<Client>,
         is_repeated: bool,
     ) -> Session {
-        let KvApi { handle, cluster, buckets, .. } = api.clone();
         let (to, outcomes) = mpsc::channel(IN_FLIGHT_MAX);
-        let mut serving = handle.serving();
+        let mut serving = api.handle.serving();
         let engine = Box::pin(async move { while serving.changed().await.is_ok() {} });
         let (requests, engine, rights) = (Some(requests), Some(engine as Awaited), next_change(&pass));
         Session {
             requests,
             end: None,
-            cluster,
-            buckets,
-            handle,
+            api: api.clone(),
             waiting: Waiting::default(),
             outcomes,
             to,
@@ -154,7 +147,7 @@ impl Session {
                     }
                 }
                 Poll::Ready(Some(Err(status))) => {
-                    self.end = Some(oversize::explained(status, self.cluster.limits));
+                    self.end = Some(oversize::explained(status, self.api.cluster.limits));
                     self.requests = None;
                 }
                 Poll::Ready(None) => self.requests = None,
@@ -192,35 +185,30 @@ impl Session {
             Request::Get(_) => None,
             Request::Put(put) => Some(put.request),
         };
-        let quorum = Quorum::of(&request, &self.cluster, &self.buckets);
-        let request = match self.pass.permit(CALL, request) {
-            Ok(request) => request,
-            Err(error) => {
-                if error.code() == ErrorCode::Unauthenticated {
-                    self.shut_out(error.clone());
-                }
-                return Some(SessionReply { id, reply: Some(Wire::Error(error)) });
-            }
-        };
+        let quorum = Quorum::of(&request, &self.api.cluster, &self.api.buckets);
         let slot = self.waiting.enter(Caller { id, put, quorum, reply_bytes_max });
         let to =
             ReplyTo::Session { id: slot, to: self.to.clone(), client: self.client.clone(), is_read: put.is_none() };
-        let caller = traceparent::parse(&traceparent);
-        if !regions.is_empty() {
-            let handle = self.handle.clone();
-            tokio::spawn(async move { to.send(handle.client_waiting_for(request, caller, regions).await) });
-            return None;
-        }
-        let refused = self.handle.ask(request, caller, to).err()?;
+        let submission =
+            Submission { name: CALL, pass: &mut self.pass, request, trace: traceparent::parse(&traceparent), regions };
+        let rejection = self.api.submit(submission, to).err()?;
         self.waiting.leave(slot);
-        Some(failed(id, &refused))
+        match rejection {
+            Rejection::Failed(failure) => Some(failed(id, &failure)),
+            Rejection::Denied(error) => {
+                if error.code() == ErrorCode::Unauthenticated {
+                    self.shut_out(error.clone());
+                }
+                Some(SessionReply { id, reply: Some(Wire::Error(error)) })
+            }
+        }
     }
 
     fn answer(&mut self, slot: u64, outcome: Outcome) -> Option<SessionReply> {
         let Caller { id, put, quorum, reply_bytes_max } = self.waiting.leave(slot)?;
         let reply = match outcome {
             Ok(reply) => {
-                SessionReply { id, reply: Some(answer::reply(reply, put, quorum, self.handle.layout_version())) }
+                SessionReply { id, reply: Some(answer::reply(reply, put, quorum, self.api.handle.layout_version())) }
             }
             Err(failure) => return Some(failed(id, &failure)),
         };

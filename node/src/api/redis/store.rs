@@ -17,6 +17,7 @@ use driftkv_wire::traceparent::Caller;
 use tokio::time::Instant;
 
 use super::{BATCH_GRACE, RedisApi};
+use crate::api::entry::{Rejection, Submission};
 use crate::fairness::{Client, ReplyReservation};
 use crate::security::AuthContext;
 
@@ -149,10 +150,12 @@ impl Store<'_> {
     }
 
     async fn ask(&self, request: Request) -> Result<Outcome, Attempt> {
-        let request = self.pass.clone().permit(CALL, request).map_err(|refusal| Attempt::Final(refusal.into()))?;
-        match self.api.kv.handle.client(request, Caller::Silent).await? {
-            Reply::Redis { outcome, .. } => Ok(outcome),
-            _ => Err(Attempt::Final(Fault::wrong_reply())),
+        let (pass, trace, regions) = (&mut self.pass.clone(), Caller::Silent, Vec::new());
+        match self.api.kv.submit_and_wait(Submission { name: CALL, pass, request, trace, regions }).await {
+            Ok(Reply::Redis { outcome, .. }) => Ok(outcome),
+            Ok(_) => Err(Attempt::Final(Fault::wrong_reply())),
+            Err(Rejection::Denied(error)) => Err(Attempt::Final(error.into())),
+            Err(Rejection::Failed(failure)) => Err(failure.into()),
         }
     }
 
