@@ -106,7 +106,7 @@ impl Operation {
             Request::Get(get) if get.key.is_map() => Operation::GetMap,
             Request::Get(_) => Operation::Get,
             Request::Put(put) if put.key.is_map() => Operation::Update,
-            Request::Put(put) if put.value.is_some() => Operation::Put,
+            Request::Put(put) if !put.write.is_delete() => Operation::Put,
             Request::Put(_) => Operation::Delete,
         }
     }

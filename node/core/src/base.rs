@@ -2,6 +2,7 @@
 //! Nothing here knows of a protocol.
 
 pub mod codec;
+pub(crate) mod data_kind;
 pub mod feature;
 pub(crate) mod flow;
 pub(crate) mod frame;

@@ -3,6 +3,7 @@
 //! - `causality`: the values of a key, and how states merge
 //! - `map`: fields and counters that merge by themselves
 //! - `redis`: the keys of the Redis API, and their commands
+//! - `item_reaping`: which rules reap those two
 //! - `record`: how a key is stored
 //! - `store`: a store in memory, and the suite for all stores
 //! - `minting`: who may create which write event
@@ -15,6 +16,7 @@ pub(crate) mod applied;
 pub mod causality;
 pub mod held;
 pub(crate) mod index;
+pub(crate) mod item_reaping;
 pub mod map;
 pub(crate) mod minting;
 pub(crate) mod part;

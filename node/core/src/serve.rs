@@ -3,8 +3,9 @@
 //! - `coordinator`, `quorum`: puts, gets and forwards, and when they have enough answers
 //! - `replica`: what a node does for a coordinator
 //! - `lead`: the leader, in clusters that have one
-//! - `maps`: what coordinator and leader share when they serve a map
-//! - `redis`: the same for the transactions of Redis keys, and which owner runs them
+//! - `kinds`: what coordinator and leader do for a value, a map or a Redis key
+//! - `cost`: the check of a write against quotas and space
+//! - `handover`: which owner runs a Redis transaction
 //! - `watch`: gets that wait for a change
 //! - `listing`: all keys, in the order of the ring
 //! - `quotas`: how much buckets and users may store
@@ -13,12 +14,13 @@
 
 pub mod admission;
 pub(crate) mod coordinator;
+mod cost;
+pub(crate) mod handover;
 pub(crate) mod hedge;
+mod kinds;
 pub(crate) mod lead;
 pub(crate) mod listing;
-mod maps;
 pub(crate) mod quorum;
 pub(crate) mod quotas;
-pub(crate) mod redis;
 pub(crate) mod replica;
 pub mod watch;

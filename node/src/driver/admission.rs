@@ -119,7 +119,7 @@ fn request_bytes(request: &Request) -> usize {
     let key_bytes = request.key().key().len() + request.key().bucket().len();
     match request {
         Request::Get(_) => key_bytes,
-        Request::Put(put) => key_bytes + put.context.len() + put.value.as_ref().map_or(0, |value| value.len()),
+        Request::Put(put) => key_bytes + put.write.size(),
     }
 }
 

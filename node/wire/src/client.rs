@@ -4,7 +4,7 @@
 //! Not here: whether this cluster allows the sizes, quorums and contexts, which core checks.
 
 use bytes::Bytes;
-use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Request, Watch};
+use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Request, Watch, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::map::{Change, Content, Edit, Update};
 use driftkv_core::redis::{Step, Transaction, Type, Value};
@@ -64,30 +64,19 @@ pub fn get(get: v1::GetRequest) -> Result<Get, Invalid> {
 
 /// Reads a put request. An empty request id becomes a fresh random one.
 pub fn put(put: v1::PutRequest) -> Result<Put, Invalid> {
-    let options = put.options.unwrap_or_default();
-    Ok(Put {
-        key: key(put.bucket, put.key),
-        value: Some(put.value),
-        ttl_ms: put.ttl_ms,
-        context: put.context,
-        intent: match intent(put.intent)? {
-            Intent::AddSibling if put.is_import => Intent::Import,
-            other => other,
-        },
-        request: identity(&put.request_id, put.is_retry)?,
-        is_retry: put.is_retry,
-        is_timed: false,
-        user: Bytes::new(),
-        r: options.r,
-        w: options.w,
-        timeout_ms: options.timeout_ms,
-    })
+    let intent = match intent(put.intent)? {
+        Intent::AddSibling if put.is_import => Intent::Import,
+        other => other,
+    };
+    let write =
+        Put::new(key(put.bucket, put.key), Write::value(Some(put.value)), identity(&put.request_id, put.is_retry)?);
+    let write = Put { ttl_ms: put.ttl_ms, ..write }.with_intent(intent).with_context(put.context);
+    Ok(with_options(write, put.is_retry, put.options))
 }
 
 /// Reads a delete request, which is a put of a tombstone. An empty request id becomes a fresh
 /// random one.
 pub fn delete(delete: v1::DeleteRequest) -> Result<Put, Invalid> {
-    let options = delete.options.unwrap_or_default();
     let intent = intent(delete.intent)?;
     if !matches!(intent, Intent::WithContext | Intent::OverwriteAll) {
         return Err(Invalid::new(
@@ -95,26 +84,14 @@ pub fn delete(delete: v1::DeleteRequest) -> Result<Put, Invalid> {
             "a delete takes INTENT_WITH_CONTEXT (0) or INTENT_OVERWRITE_ALL (3): the others replace no value",
         ));
     }
-    Ok(Put {
-        key: key(delete.bucket, delete.key),
-        value: None,
-        ttl_ms: None,
-        context: delete.context,
-        intent,
-        request: identity(&delete.request_id, delete.is_retry)?,
-        is_retry: delete.is_retry,
-        is_timed: false,
-        user: Bytes::new(),
-        r: options.r,
-        w: options.w,
-        timeout_ms: options.timeout_ms,
-    })
+    let request = identity(&delete.request_id, delete.is_retry)?;
+    let put = Put::new(key(delete.bucket, delete.key), Write::value(None), request);
+    Ok(with_options(put.with_intent(intent).with_context(delete.context), delete.is_retry, delete.options))
 }
 
 /// Reads an update, which is a put of its changes under the key of the map. An empty request id
 /// becomes a fresh random one.
 pub fn update(update: v1::UpdateRequest) -> Result<Put, Invalid> {
-    let options = update.options.unwrap_or_default();
     if let Some(import) = update.redis {
         if update.clear || !update.changes.is_empty() || update.ttl_ms.is_some() {
             return Err(Invalid::new("redis", "changes, clear and ttl_ms must be empty together with it"));
@@ -122,33 +99,21 @@ pub fn update(update: v1::UpdateRequest) -> Result<Put, Invalid> {
         let (key, request) =
             (Key::redis(&bucket(update.bucket), update.key), identity(&update.request_id, update.is_retry)?);
         let put = Put::of_transaction(key, &Transaction::of(restore(import)?), request);
-        return Ok(Put {
-            is_retry: update.is_retry,
-            r: options.r,
-            w: options.w,
-            timeout_ms: options.timeout_ms,
-            ..put
-        });
+        return Ok(with_options(put, update.is_retry, update.options));
     }
     let changes = match (update.clear, update.changes.is_empty()) {
         (true, true) => Update::Clear,
         (true, false) => return Err(Invalid::new("changes", "it must be empty together with clear")),
         (false, _) => Update::Changes(update.changes.into_iter().enumerate().map(change).collect::<Result<_, _>>()?),
     };
-    Ok(Put {
-        key: Key::map(bucket(update.bucket), update.key),
-        value: Some(changes.encode()),
-        ttl_ms: update.ttl_ms,
-        context: Bytes::new(),
-        intent: Intent::Update,
-        request: identity(&update.request_id, update.is_retry)?,
-        is_retry: update.is_retry,
-        is_timed: false,
-        user: Bytes::new(),
-        r: options.r,
-        w: options.w,
-        timeout_ms: options.timeout_ms,
-    })
+    let request = identity(&update.request_id, update.is_retry)?;
+    let put = Put::new(Key::map(bucket(update.bucket), update.key), Write::update(&changes), request);
+    Ok(with_options(Put { ttl_ms: update.ttl_ms, ..put }, update.is_retry, update.options))
+}
+
+fn with_options(put: Put, is_retry: bool, options: Option<v1::Options>) -> Put {
+    let options = options.unwrap_or_default();
+    Put { is_retry, r: options.r, w: options.w, timeout_ms: options.timeout_ms, ..put }
 }
 
 /// Reads the request for a map or a Redis key, which is a get of its key.

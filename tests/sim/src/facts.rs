@@ -305,15 +305,10 @@ impl Facts {
         if self.mints_of(key, request).any(|(_, by)| has_expired(by)) {
             return true;
         }
-        match sent.put.intent {
-            Intent::WithContext => covers(&sent.context, dot) && sent.seen.contains(&other),
-            Intent::OverwriteAll => self.mints_of(key, request).any(|(_, m)| hides(&m.after, dot)),
-            Intent::AddSibling
-            | Intent::Import
-            | Intent::CreateOnly
-            | Intent::Update
-            | Intent::Transaction
-            | Intent::Merge => false,
+        match sent.put.write.intent() {
+            Some(Intent::WithContext) => covers(&sent.context, dot) && sent.seen.contains(&other),
+            Some(Intent::OverwriteAll) => self.mints_of(key, request).any(|(_, m)| hides(&m.after, dot)),
+            Some(Intent::AddSibling | Intent::Import | Intent::CreateOnly) | None => false,
         }
     }
 
@@ -323,7 +318,7 @@ impl Facts {
     pub fn must_recognise(&self, put: &Put, sent: &Sent) -> bool {
         let r = if put.r == 0 { self.config.read_quorum } else { put.r };
         let forgetful = u32::from(self.set_back.is_some());
-        let reads = put.is_retry || matches!(put.intent, Intent::OverwriteAll | Intent::CreateOnly);
+        let reads = put.is_retry || matches!(put.write.intent(), Some(Intent::OverwriteAll | Intent::CreateOnly));
         let is_owed = reads && !self.config.sloppy && Some(put.request) > self.forgotten_up_to;
         is_owed && sent.primaries + r > self.config.replication_factor + forgetful
     }

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use driftkv_core::causality::{Actor, Context, Dot, Part, Payload, State, Sum};
-use driftkv_core::effect::{Failure, Intent, Put, ReadMode, Reply, Request};
+use driftkv_core::effect::{Failure, Put, ReadMode, Reply, Request, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::{Layout, Slot};
 use driftkv_core::map::{Change, Content, Edit, Entry, Update};
@@ -95,24 +95,22 @@ pub fn transaction(transaction: &Transaction) -> String {
     watched.into_iter().chain(transaction.steps.iter().map(step)).collect::<Vec<_>>().join("; ")
 }
 
-/// What a put writes, or what an update or a transaction changes.
+/// What a put writes, followed by its intent or its kind.
 fn written(put: &Put) -> String {
-    if let Some(Ok(commands)) = put.value.clone().filter(|_| put.key.is_redis()).map(Transaction::decode) {
-        return transaction(&commands);
-    }
-    if let Some(state) = put.value.as_ref().filter(|_| put.intent == Intent::Merge) {
-        return state_of(state);
-    }
     let change = |Change { name, edit }: &Change| match edit {
         Edit::Import { content, .. } => format!("import {:?} {content:?}", text(name)),
         Edit::Put(value) => format!("put {:?} {}", text(name), text(value)),
         Edit::Add(amount) => format!("add {:?} {}", text(name), count(*amount)),
         Edit::Remove => format!("remove {:?}", text(name)),
     };
-    match put.value.clone().filter(|_| put.intent == Intent::Update).map(Update::decode) {
-        Some(Ok(Update::Changes(changes))) => changes.iter().map(change).collect::<Vec<_>>().join(", "),
-        Some(Ok(Update::Clear)) => "clear".to_owned(),
-        _ => value(put.value.as_ref()),
+    match &put.write {
+        Write::Value(write) => format!("{} {:?}", value(write.value.as_ref()), write.intent),
+        Write::Update(update) => match update.decode().expect("a whole update") {
+            Update::Changes(changes) => changes.iter().map(change).collect::<Vec<_>>().join(", ") + " Update",
+            Update::Clear => "clear Update".to_owned(),
+        },
+        Write::Transaction(commands) => transaction(&commands.decode().expect("a whole transaction")) + " Transaction",
+        Write::Merge { state, .. } => state_of(state) + " Merge",
     }
 }
 
@@ -164,9 +162,9 @@ pub fn request(request: &Request) -> String {
         }
         Request::Put(put) => {
             let again = if put.is_retry { " again" } else { "" };
-            let context = context(&put.context, &put.key);
+            let context = context(put.write.context(), &put.key);
             let (number, key, value) = (put_number(put.request), text(put.key.key()), written(put));
-            format!("{number}{again}: {key}={value} {:?} {context} r={} w={}", put.intent, put.r, put.w)
+            format!("{number}{again}: {key}={value} {context} r={} w={}", put.r, put.w)
         }
     }
 }

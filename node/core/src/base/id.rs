@@ -95,12 +95,7 @@ pub struct Key {
     key: Bytes,
 }
 
-/// The first byte of the bucket of a map. No text has it, so no client can send it.
-const MAP_PREFIX: u8 = 0xFF;
-/// The same for a key of the Redis API.
-const REDIS_PREFIX: u8 = 0xFE;
-
-/// The longest storage key: the position, a length, that byte, and the longest bucket and key that can be
+/// The longest storage key: the position, a length, the byte of its kind, and the longest bucket and key that can be
 /// configured.
 const STORAGE_KEY_BYTES_MAX: usize = 21 + 2 * KEY_BYTES_CEILING as usize;
 
@@ -116,54 +111,9 @@ impl Key {
         Key { ring: md5.finalize().into(), bucket, key }
     }
 
-    /// The address of a map. It is another one than that of the value with the same bucket and key.
-    pub fn map(bucket: impl Into<Bytes>, key: impl Into<Bytes>) -> Self {
-        Key::new([&[MAP_PREFIX], &bucket.into()[..]].concat(), key)
-    }
-
-    /// The address of a Redis key, which is apart from both.
-    pub fn redis(bucket: &[u8], key: impl Into<Bytes>) -> Self {
-        Key::new([&[REDIS_PREFIX], bucket].concat(), key)
-    }
-
-    /// What [`Key::bucket`] is for the values, the maps and the Redis keys of a bucket.
-    pub(crate) fn stored_buckets(name: &[u8]) -> [Vec<u8>; 3] {
-        [name.to_vec(), [&[MAP_PREFIX], name].concat(), [&[REDIS_PREFIX], name].concat()]
-    }
-
     /// A copy to keep for long. The key of a request keeps the buffer of its whole message alive.
     pub fn detached(&self) -> Key {
         Key { ring: self.ring, bucket: Bytes::copy_from_slice(&self.bucket), key: Bytes::copy_from_slice(&self.key) }
-    }
-
-    /// Whether this is the address of a map.
-    pub fn is_map(&self) -> bool {
-        self.bucket.first() == Some(&MAP_PREFIX)
-    }
-
-    /// Whether this is the address of a Redis key.
-    pub fn is_redis(&self) -> bool {
-        self.bucket.first() == Some(&REDIS_PREFIX)
-    }
-
-    /// Whether its state is made of items, as those of maps and Redis keys are.
-    pub fn has_items(&self) -> bool {
-        self.is_map() || self.is_redis()
-    }
-
-    /// Whether this is the storage key of a map.
-    pub(crate) fn is_map_at(place: &[u8]) -> bool {
-        prefix_at(place) == Some(MAP_PREFIX)
-    }
-
-    /// Whether this is the storage key of a Redis key.
-    pub(crate) fn is_redis_at(place: &[u8]) -> bool {
-        prefix_at(place) == Some(REDIS_PREFIX)
-    }
-
-    /// The name of the bucket, as clients know it.
-    pub fn bucket_name(&self) -> Bytes {
-        self.bucket.slice(usize::from(self.has_items())..)
     }
 
     /// The bucket's bytes, as they are stored and hashed.
@@ -203,11 +153,6 @@ impl Key {
         let key = Key::new(bytes.slice(20..split), bytes.slice(split..));
         (bytes.get(..16)? == key.ring).then_some(key)
     }
-}
-
-/// The first byte of the bucket in a storage key.
-fn prefix_at(place: &[u8]) -> Option<u8> {
-    place.get(20).copied().filter(|_| place.get(16..20) != Some(&[0; 4]))
 }
 
 /// The shortest position that is above the storage key `last`, and not above the greater one `next`. It is padded

@@ -9,7 +9,7 @@
 //!
 //! An update goes through these steps:
 //! 1. It arrives as a put whose value is the update, and whose bucket has a hidden prefix (`Key::map`). The node
-//!    that was asked fills in the settings of the bucket, and `serve/maps` checks it.
+//!    that was asked fills in the settings of the bucket, and `serve/kinds/map` checks it.
 //! 2. The coordinator reads R replicas and applies it. Then the state is replicated like any other.
 //! 3. Each replica settles the result of its merge. This file says what a read then shows.
 //!
@@ -35,7 +35,7 @@ use crate::data::causality::{Dot, Item, Kind, Part, Payload, State, Sum};
 pub(crate) use apply::{Author, ProvisionalClock, Refusal, apply};
 pub(crate) use combine::{expired_by, final_retries, is_wasteful, is_worth_a_pause, reapable_at, reaped};
 pub(crate) use settle::{awaited_attempts, settle};
-pub use update::{CHANGES_MAX, COUNT_MAX, Change, Edit, Update};
+pub use update::{CHANGES_MAX, COUNT_MAX, Change, Edit, EncodedUpdate, Update};
 pub use whole::led_entries;
 
 /// A field or a counter, as a read shows it.

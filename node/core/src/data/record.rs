@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;
 
 use crate::base::codec::{Malformed, Reader};
-use crate::base::id::Key;
+use crate::base::data_kind::DataKind;
 use crate::base::store::{Description, Head, Store, StoreError};
 use crate::data::causality::{Epoch, Outline, State};
 use crate::data::causality::{Item, Part};
@@ -187,8 +187,7 @@ pub fn describe(place: &[u8], record: &[u8]) -> Description {
     Description {
         item_hash: item_hash(place, Record::hash_of(record)),
         has_value: outline.as_ref().is_some_and(Outline::has_value),
-        may_need_reaping: outline
-            .is_none_or(|outline| outline.may_need_reaping(Key::is_map_at(place) || Key::is_redis_at(place))),
+        may_need_reaping: outline.is_none_or(|outline| outline.may_need_reaping(DataKind::at(place).has_items())),
     }
 }
 

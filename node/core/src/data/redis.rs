@@ -24,7 +24,7 @@ pub use commands::{COMMANDS, Call, Combine, Command, integer};
 pub use driftkv_config::redis::{Allowance, Database, Databases};
 pub use pattern::{Pattern, ScanOptions};
 pub(crate) use transaction::{Context, Ran};
-pub use transaction::{SCRIPTS_MAX, STEPS_MAX, Step, Transaction};
+pub use transaction::{EncodedTransaction, SCRIPTS_MAX, STEPS_MAX, Step, Transaction};
 pub(crate) use view::{View, describe};
 
 use crate::base::codec::{Malformed, Reader, put_bytes};

@@ -143,9 +143,7 @@ fn carried_bytes(input: &Input) -> Option<usize> {
     let write = |key: &Key, bytes: usize| WRITE_BYTES + key.bucket().len() + key.key().len() + bytes;
     let writes = |pairs: &[Pair]| pairs.iter().map(|(key, state)| WRITE_BYTES + key.len() + state.len()).sum::<usize>();
     match input {
-        Input::Client { request: Request::Put(put), .. } => {
-            Some(write(&put.key, put.context.len() + put.value.as_ref().map_or(0, Bytes::len)))
-        }
+        Input::Client { request: Request::Put(put), .. } => Some(write(&put.key, put.write.size())),
         Input::Region(input) => match &**input {
             RegionInput::Call { call: RegionCall { request: RegionRequest::States { states, .. }, .. }, .. } => {
                 Some(states.iter().map(|(key, state)| write(key, state.len())).sum())

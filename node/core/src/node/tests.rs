@@ -10,7 +10,7 @@ use crate::base::id::{ClusterId, Key, RequestId};
 use crate::data::store::MemStore;
 use crate::placement::layout::Member;
 use crate::serve::replica::load;
-use crate::shared::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply, Watched};
+use crate::shared::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply, Watched, Write};
 use crate::shared::message::{Envelope, Message};
 
 struct Net {
@@ -240,13 +240,10 @@ fn key() -> Key {
 fn put_of(value: &'static str, request: u128) -> Put {
     Put {
         key: key(),
-        value: Some(Bytes::from_static(value.as_bytes())),
-        context: Bytes::new(),
-        intent: Intent::WithContext,
+        write: Write::value(Some(Bytes::from_static(value.as_bytes()))),
         ttl_ms: None,
         request: RequestId(request),
         is_retry: false,
-        is_timed: false,
         user: Bytes::new(),
         r: 0,
         w: 0,
@@ -279,7 +276,7 @@ fn envelope_of(boot: u32, message: Message) -> Envelope {
 fn any_node_takes_a_put_and_any_node_shows_it() {
     let mut net = five();
     for node in 0..5 {
-        net.put(node, node as u64, Put { intent: Intent::OverwriteAll, ..put_of("v", node as u128) });
+        net.put(node, node as u64, put_of("v", node as u128).with_intent(Intent::OverwriteAll));
         assert!(matches!(net.replies[&(node as u64)], Ok(Reply::Put { .. })), "{:?}", net.replies[&(node as u64)]);
         assert_eq!(net.get((node + 2) % 5, 100 + node as u64, node % 2 == 0).0, [value("v")]);
     }
@@ -306,7 +303,7 @@ fn a_node_shows_what_it_stores_itself_and_asks_nobody() {
     assert!(held(away).is_owner && held(away).record.is_none());
     net.input(away, Input::Admin { token: 0, request: AdminRequest::Peek(vec![key()]) });
     assert_eq!((net.sent.len(), shown(&net, away).is_known), (sent, false), "looking repairs nothing");
-    net.put(owners[0], 2, Put { value: None, intent: Intent::OverwriteAll, ..put_of("", 2) });
+    net.put(owners[0], 2, Put { write: Write::value(None), ..put_of("", 2) }.with_intent(Intent::OverwriteAll));
     assert_eq!(shown(&net, owners[0]), Peeked { values: Vec::new(), ..seen });
 }
 
@@ -330,7 +327,7 @@ fn a_context_replaces_and_a_blind_put_adds_a_sibling() {
     net.put(1, 2, put_of("b", 2));
     let (both, context) = net.get(2, 3, false);
     assert_eq!(both.len(), 2);
-    net.put(3, 4, Put { context, ..put_of("c", 4) });
+    net.put(3, 4, put_of("c", 4).with_context(context));
     assert_eq!(net.get(4, 5, false).0, [value("c")]);
 }
 
@@ -338,11 +335,11 @@ fn a_context_replaces_and_a_blind_put_adds_a_sibling() {
 fn create_only_refuses_a_live_value_and_takes_a_tombstone() {
     let mut net = five();
     net.put(0, 1, put_of("a", 1));
-    net.put(1, 2, Put { intent: Intent::CreateOnly, ..put_of("b", 2) });
+    net.put(1, 2, put_of("b", 2).with_intent(Intent::CreateOnly));
     assert_eq!(net.replies[&2], Err(Failure::AlreadyExists { siblings: 1 }));
     let context = net.get(2, 3, false).1;
-    net.put(2, 4, Put { value: None, context, ..put_of("", 4) });
-    net.put(3, 5, Put { intent: Intent::CreateOnly, ..put_of("b", 5) });
+    net.put(2, 4, Put { write: Write::value(None), ..put_of("", 4) }.with_context(context));
+    net.put(3, 5, put_of("b", 5).with_intent(Intent::CreateOnly));
     assert!(net.replies[&5].is_ok(), "{:?}", net.replies[&5]);
     assert_eq!(net.get(4, 6, true).0, [value("b")]);
 }
@@ -390,7 +387,7 @@ fn a_strict_cluster_refuses_what_a_sloppy_one_takes() {
 #[test]
 fn a_foreign_context_and_an_empty_key_are_refused() {
     let mut net = five();
-    net.put(0, 1, Put { context: Bytes::from_static(b"nonsense"), ..put_of("v", 1) });
+    net.put(0, 1, put_of("v", 1).with_context(Bytes::from_static(b"nonsense")));
     assert!(matches!(net.replies[&1], Err(Failure::BadContext(_))));
     net.put(0, 2, Put { key: Key::new("b", ""), ..put_of("v", 2) });
     assert!(matches!(net.replies[&2], Err(Failure::InvalidArgument(_))));
@@ -403,7 +400,7 @@ fn a_forward_that_the_network_doubled_mints_once_even_while_it_reads() {
     let mut net = five();
     let (owners, fallbacks) = net.owners();
     net.cut.insert(fallbacks[0]);
-    net.put(fallbacks[0], 1, Put { intent: Intent::OverwriteAll, ..put_of("v", 1) });
+    net.put(fallbacks[0], 1, put_of("v", 1).with_intent(Intent::OverwriteAll));
     net.cut.clear();
     let (_, to, message) = net.sent.iter().find(|(_, _, m)| matches!(m, Message::Forward { .. })).unwrap().clone();
     let envelope = Envelope { synced: CommitNo(0), ..envelope_of(1, message) };
@@ -421,7 +418,7 @@ fn a_forward_that_the_network_doubled_mints_once_even_while_it_reads() {
 fn two_attempts_that_read_at_once_on_one_coordinator_mint_once() {
     let mut net = five();
     let (owners, _) = net.owners();
-    let put = Put { intent: Intent::OverwriteAll, ..put_of("v", 1) };
+    let put = put_of("v", 1).with_intent(Intent::OverwriteAll);
     let at = net.now;
     let first = Input::Client { token: 1, has_priority: false, at, request: Request::Put(put.clone()) };
     let again =
@@ -448,7 +445,7 @@ fn a_hint_that_had_no_space_is_no_proof_that_a_put_was_applied() {
 fn who_replaced_what_stand_ins_showed_does_not_call_that_strict() {
     let mut net = five();
     let (owners, _) = net.owners();
-    let overwrite = |w: u32| Put { w, intent: Intent::OverwriteAll, ..put_of("v", u128::from(w) + 1) };
+    let overwrite = |w: u32| Put { w, ..put_of("v", u128::from(w) + 1) }.with_intent(Intent::OverwriteAll);
     let is_strict = |net: &Net, token: u64| match &net.replies[&token] {
         Ok(Reply::Put { achieved, .. }) => achieved.is_strict,
         other => panic!("{other:?}"),

@@ -42,10 +42,10 @@ use crate::base::store::{Entry, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
 use crate::data::causality::{Actor, Outline, State};
+use crate::data::item_reaping::ItemReaping;
 use crate::data::map::{self, ProvisionalClock};
 use crate::data::part::start_of;
 use crate::data::record::{Encoded, Record, Stored};
-use crate::data::redis;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::replica::{Cause, Observer, Replica, Written, stored};
 use crate::shared::Shared;
@@ -341,9 +341,8 @@ impl Reaping {
 
     /// What remains of a granted state, in which all is dead that expires by `expires_ms`.
     fn reaped(&self, shared: &Shared, key: &Key, state: &State, expires_ms: u64) -> State {
-        if is_leaderless_map(shared, key) {
-            let reaped = if key.is_redis() { redis::reap::reaped } else { map::reaped };
-            return reaped(state, expires_ms, shared.me());
+        if let Some(rules) = ItemReaping::of(key.kind(), shared.leader().is_some()) {
+            return (rules.reaped)(state, expires_ms, shared.me());
         }
         let mut next = state.clone();
         self.backlog.dead_writers(state, expires_ms).into_iter().for_each(|writer| next.forget(writer));

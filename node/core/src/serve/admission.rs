@@ -57,6 +57,17 @@ pub struct DiskAdmission {
     pub(crate) log: LogAdmission,
 }
 
+/// What a write builds on.
+#[derive(Clone, Copy)]
+pub(super) struct Basis<'a> {
+    /// What its client has seen.
+    pub(super) context: &'a Context,
+    /// What this node holds.
+    pub(super) held: &'a State,
+    /// What it has read of others, and not merged yet.
+    pub(super) seen: &'a State,
+}
+
 /// What becomes of a put that is not refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -127,7 +138,7 @@ impl DiskAdmission {
     /// Refuses a client's put if its value does not fit here, or if too few of the nodes that could
     /// keep it have space. Nothing was written yet.
     pub(crate) fn check_put(&mut self, shared: &Shared, put: &Put) -> Result<(), Failure> {
-        let Some(bytes) = put.bytes_added() else { return Ok(()) };
+        let Some(bytes) = put.write.bytes_added() else { return Ok(()) };
         self.admit(bytes)?;
         let now = shared.now();
         self.others.retain(|_, until| *until > now);
@@ -139,29 +150,24 @@ impl DiskAdmission {
         if count < put.w as usize { Err(Failure::DiskFull { bytes_free: 0, bytes_reserved: 0 }) } else { Ok(()) }
     }
 
-    /// Judges a put at the moment of its write, because other writes may have come since it began. `context`: what its
-    /// client has seen. `local`: what this node holds. `seen`: what it has read of others, and not merged yet.
-    pub(crate) fn check_write(
-        &mut self,
-        shared: &Shared,
-        (put, context): (&Put, &Context),
-        local: &State,
-        seen: &State,
-    ) -> Result<Verdict, Failure> {
+    /// Judges a put at the moment of its write, because other writes may have come since it began.
+    pub(super) fn check_write(&mut self, shared: &Shared, put: &Put, basis: Basis) -> Result<Verdict, Failure> {
+        let Basis { context, held, seen } = basis;
         // A key that only this node lacks is not new.
-        let is_known = !context.0.is_empty() && (put.value.is_some() || put.intent == Intent::WithContext);
-        if local.is_empty() && seen.is_empty() && !is_known {
+        let is_known =
+            !context.0.is_empty() && (!put.write.is_delete() || put.write.intent() == Some(Intent::WithContext));
+        if held.is_empty() && seen.is_empty() && !is_known {
             match self.index.check_new(shared, put) {
-                Err(_) if put.value.is_none() => return Ok(Verdict::Skip),
+                Err(_) if put.write.is_delete() => return Ok(Verdict::Skip),
                 checked => checked?,
             }
         }
         if self.log.is_limited() {
-            let is_covered = |dot| replaces(shared, (put, context), seen, dot);
-            let mut merged = local.clone();
+            let is_covered = |dot| basis.is_replaced(shared, put, dot);
+            let mut merged = held.clone();
             // What was read is stored first, if it has changes.
             let changed_bytes = if merged.merge(seen) { merged.size() } else { 0 };
-            let value_bytes = put.value.as_ref().map_or(0, |value| value.len());
+            let value_bytes = put.write.bytes().map_or(0, |value| value.len());
             self.log.admit(&put.key, changed_bytes + size_without(merged, is_covered) + value_bytes)?;
         }
         Ok(Verdict::Write)
@@ -204,6 +210,18 @@ impl DiskAdmission {
         self.takes_merge(key, found, known) && (!known.is_empty() || self.index.takes_new(found))
     }
 
+    /// The same for a state from another region, which is told the reason.
+    pub(super) fn check_foreign_state(&self, key: &Key, found: &State, known: &State) -> Result<(), Failure> {
+        let index = self.index.status();
+        if self.takes_repair(key, found, known) {
+            Ok(())
+        } else if index.bytes >= index.bytes_max {
+            Err(Failure::IndexFull { node: "a node of that region".to_owned(), bytes_max: index.bytes_max })
+        } else {
+            Err(Failure::DiskFull { bytes_free: 0, bytes_reserved: 0 })
+        }
+    }
+
     /// Whether this node compares its data with that of others. With an almost full disk or a full
     /// index it could not keep what they would send it, again and again.
     pub(crate) fn may_compare(&self) -> bool {
@@ -230,13 +248,15 @@ impl DiskAdmission {
     }
 }
 
-/// Whether `put` replaces the write `dot`. The arguments are those of [`DiskAdmission::check_write`].
-pub(super) fn replaces(shared: &Shared, (put, context): (&Put, &Context), seen: &State, dot: Dot) -> bool {
-    match put.intent {
-        Intent::Update | Intent::Transaction | Intent::AddSibling | Intent::Import | Intent::Merge => false,
-        _ if shared.leader().is_some() || put.is_timed => true,
-        Intent::WithContext => context.covers(dot),
-        Intent::CreateOnly | Intent::OverwriteAll => seen.knows(dot),
+impl Basis<'_> {
+    /// Whether `put` replaces the write `dot`, as far as its request says.
+    pub(super) fn is_replaced(&self, shared: &Shared, put: &Put, dot: Dot) -> bool {
+        match put.write.intent() {
+            None | Some(Intent::AddSibling | Intent::Import) => false,
+            _ if shared.leader().is_some() || put.write.is_timed() => true,
+            Some(Intent::WithContext) => self.context.covers(dot),
+            Some(Intent::CreateOnly | Intent::OverwriteAll) => self.seen.knows(dot),
+        }
     }
 }
 

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::admission::replaces;
+use super::admission::Basis;
 use crate::base::buckets::Buckets;
 use crate::base::id::{Key, PartitionId};
 use crate::base::quota::{Quota, QuotaUsage, UserQuota};
 use crate::base::store::{Entry, Found, Store, StoreError};
 use crate::base::time::Time;
-use crate::data::causality::{Context, Payload, State};
+use crate::data::causality::{Payload, State};
 use crate::data::index::visit;
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Put};
@@ -63,7 +63,8 @@ struct Size {
 }
 
 /// What a put adds.
-struct Growth {
+#[derive(Clone, Copy)]
+pub(super) struct Growth {
     /// Whether its key has no value yet.
     is_new: bool,
     bytes: usize,
@@ -94,52 +95,18 @@ impl Quotas {
         (self.walk, self.due_at) = (None, Time(0));
     }
 
-    /// Refuses a client's value that would exceed a quota. The arguments are those of `DiskAdmission::check_write`.
-    /// Only its result says how much a map or a Redis key grows, so those pass here.
-    pub(crate) fn check(
-        &self,
-        shared: &Shared,
-        write: (&Put, &Context),
-        local: &State,
-        seen: &State,
-    ) -> Result<(), Failure> {
-        let (put, _) = write;
-        let Some(value) = put.value.as_ref().filter(|_| !put.key.has_items()) else { return Ok(()) };
-        self.check_growth(shared, put, || {
-            let values = || local.dots().chain(seen.dots()).filter(|(_, payload)| payload.value.is_some());
-            let is_replaced = |dot| replaces(shared, write, seen, dot);
-            let is_sibling = values().next().is_some() && !values().any(|(dot, _)| is_replaced(dot));
-            let added = value.len() + if is_sibling { SIBLING_OVERHEAD_BYTES } else { 0 };
-            let replaced = local.value_bytes(is_replaced).max(seen.value_bytes(is_replaced));
-            Growth { is_new: values().next().is_none(), bytes: added.saturating_sub(replaced) }
-        })
+    /// Calls `growth` unless no quota could refuse `put`, because measuring walks through whole states.
+    pub(super) fn measure(&self, put: &Put, growth: impl FnOnce() -> Growth) -> Option<Growth> {
+        (!self.accounts.is_empty() && put.write.bytes_added().is_some()).then(growth)
     }
 
-    /// The same for a put that turns the items `before` into `after`.
-    pub(crate) fn check_items(&self, shared: &Shared, put: &Put, before: &State, after: &State) -> Result<(), Failure> {
-        self.check_growth(shared, put, || {
-            let had = item_bytes(before);
-            Growth { is_new: had == 0, bytes: item_bytes(after).saturating_sub(had) }
-        })
-    }
-
-    /// The same for a map that a leader writes as the one value `whole` over `held`.
-    pub(crate) fn check_whole(&self, shared: &Shared, put: &Put, held: &State, whole: &Payload) -> Result<(), Failure> {
-        self.check_growth(shared, put, || {
-            let had = held.value_bytes(|_| true);
-            Growth { is_new: had == 0, bytes: whole.value.as_ref().map_or(0, Bytes::len).saturating_sub(had) }
-        })
-    }
-
-    fn check_growth(&self, shared: &Shared, put: &Put, growth: impl FnOnce() -> Growth) -> Result<(), Failure> {
-        if self.accounts.is_empty() || put.bytes_added().is_none() {
-            return Ok(());
-        }
+    /// Refuses a client's put whose growth would exceed a quota.
+    pub(super) fn check(&self, shared: &Shared, put: &Put, Growth { is_new, bytes }: Growth) -> Result<(), Failure> {
         // A fallback cannot tell a new key from an overwrite.
         if !shared.is_primary(shared.partition_of(&put.key), shared.me()) {
             return Ok(());
         }
-        let (bucket, Growth { is_new, bytes }) = (put.key.bucket_name(), growth());
+        let bucket = put.key.bucket_name();
         let overhead = if is_new { bucket.len() + put.key.key().len() + RECORD_OVERHEAD_BYTES } else { 0 };
         let growth = (bytes + overhead) as u64;
         let binds = |account: &&Account| account.patterns.is_none() || account.name.as_bytes() == put.user;
@@ -214,6 +181,30 @@ impl Quotas {
         let all = u64::from(shared.settings.cluster.partitions);
         let whole = |part: u64| part.saturating_mul(all).checked_div(self.partitions).unwrap_or(part);
         Size { keys: whole(keys), bytes: whole(bytes) }
+    }
+}
+
+impl Growth {
+    /// What the value in `put` adds.
+    pub(super) fn of_value(shared: &Shared, put: &Put, basis: Basis) -> Growth {
+        let values = || basis.held.dots().chain(basis.seen.dots()).filter(|(_, payload)| payload.value.is_some());
+        let is_replaced = |dot| basis.is_replaced(shared, put, dot);
+        let is_sibling = values().next().is_some() && !values().any(|(dot, _)| is_replaced(dot));
+        let added = put.write.bytes().map_or(0, Bytes::len) + if is_sibling { SIBLING_OVERHEAD_BYTES } else { 0 };
+        let replaced = basis.held.value_bytes(is_replaced).max(basis.seen.value_bytes(is_replaced));
+        Growth { is_new: values().next().is_none(), bytes: added.saturating_sub(replaced) }
+    }
+
+    /// What a put adds that turns the items `before` into `after`.
+    pub(super) fn of_items(before: &State, after: &State) -> Growth {
+        let had = item_bytes(before);
+        Growth { is_new: had == 0, bytes: item_bytes(after).saturating_sub(had) }
+    }
+
+    /// What a leader adds that writes the one value `whole` over `held`.
+    pub(super) fn of_whole(held: &State, whole: &Payload) -> Growth {
+        let had = held.value_bytes(|_| true);
+        Growth { is_new: had == 0, bytes: whole.value.as_ref().map_or(0, Bytes::len).saturating_sub(had) }
     }
 }
 

@@ -9,6 +9,7 @@ mod event;
 mod failure;
 mod regions;
 mod watch;
+mod write;
 
 use bytes::Bytes;
 
@@ -19,11 +20,13 @@ use crate::data::held::Held;
 use crate::placement::layout::{Layout, Leader, Order, Restored};
 use crate::shared::message::{Class, Envelope, Mark};
 pub use admin::{BackupHold, Blocker, DamagedKey, Filter, List, Listed, MoveStatus, ReapStatus, Shown};
-pub use client::{Achieved, Answerer, Get, Intent, Put, ReadMode, Reply, Request};
+pub use client::{Achieved, Answerer, Get, ReadMode, Reply, Request};
 pub use event::Event;
 pub use failure::Failure;
 pub use regions::{RegionEffect, RegionInput, RegionStatus, RegionWait};
 pub use watch::{Watch, Watched};
+pub(crate) use write::Coordinator;
+pub use write::{Intent, Put, ValueWrite, Write};
 
 /// Something that happened to the node.
 #[derive(Clone, Debug)]

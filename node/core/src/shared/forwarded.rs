@@ -3,16 +3,16 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::codec::{Malformed, Reader, put_bytes};
-use crate::base::id::{Incarnation, Key, RequestId};
+use crate::base::id::{Incarnation, Key, RegionId, RequestId};
 use crate::data::causality::{Kind, Payload};
-use crate::data::map::{Content, Entry};
-use crate::data::redis::Outcome;
-use crate::shared::effect::{Achieved, Answerer, Failure, Get, Intent, Put, ReadMode, Reply};
+use crate::data::map::{Content, EncodedUpdate, Entry};
+use crate::data::redis::{EncodedTransaction, Outcome};
+use crate::shared::effect::{Achieved, Answerer, Failure, Get, Intent, Put, ReadMode, Reply, ValueWrite, Write};
 
 const VERSION: u8 = 1;
 /// The first byte of a get, where a put has its version.
 const GET_VERSION: u8 = 2;
-/// The bit beside the intent which says that the last write wins. Older releases refuse it.
+/// The bit beside the tag of a value which says that the last write wins. Older releases refuse it.
 const IS_TIMED: u8 = 0x80;
 
 pub(crate) fn encode_get(key: &Key) -> Bytes {
@@ -32,14 +32,11 @@ pub(crate) fn decode_get(bytes: &Bytes) -> Option<Get> {
 }
 
 pub(crate) fn encode_put(put: &Put) -> Bytes {
-    let mut out = BytesMut::with_capacity(64 + put.value.as_ref().map_or(0, Bytes::len));
+    let mut out = BytesMut::with_capacity(64 + put.write.size());
     out.put_u8(VERSION);
     put_bytes(&mut out, put.key.bucket());
     put_bytes(&mut out, put.key.key());
-    out.put_u8(u8::from(put.value.is_some()));
-    put_bytes(&mut out, put.value.as_deref().unwrap_or_default());
-    put_bytes(&mut out, &put.context);
-    out.put_u8(put.intent as u8 | if put.is_timed { IS_TIMED } else { 0 });
+    put_write(&mut out, &put.write);
     out.put_u128(put.request.0);
     out.put_u8(u8::from(put.is_retry));
     out.put_u32(put.r);
@@ -61,24 +58,9 @@ pub fn decode_forwarded_put(bytes: Bytes) -> Result<Put, Malformed> {
         return Err(Malformed("unknown version of a forwarded put"));
     }
     let key = Key::new(r.bytes()?, r.bytes()?);
-    let has_value = r.u8()? == 1;
-    let (value, context, intent) = (r.bytes()?, r.bytes()?, r.u8()?);
     let put = Put {
         key,
-        value: has_value.then_some(value),
-        context,
-        is_timed: intent & IS_TIMED != 0,
-        intent: match intent & !IS_TIMED {
-            0 => Intent::WithContext,
-            1 => Intent::AddSibling,
-            2 => Intent::CreateOnly,
-            3 => Intent::OverwriteAll,
-            4 => Intent::Update,
-            5 => Intent::Import,
-            6 => Intent::Transaction,
-            7 => Intent::Merge,
-            _ => return Err(Malformed("unknown intent")),
-        },
+        write: read_write(&mut r)?,
         request: RequestId(r.u128()?),
         is_retry: r.u8()? == 1,
         r: r.u32()?,
@@ -89,6 +71,43 @@ pub fn decode_forwarded_put(bytes: Bytes) -> Result<Put, Malformed> {
     };
     r.end()?;
     Ok(put)
+}
+
+/// `has bytes (u8) | bytes | context | tag (u8)`. A merge has the id of its region in the place of the context.
+fn put_write(out: &mut BytesMut, write: &Write) {
+    out.put_u8(u8::from(!write.is_delete()));
+    put_bytes(out, write.bytes().map_or(&[], |bytes| bytes));
+    match write {
+        Write::Merge { from, .. } => put_bytes(out, &from.0.to_be_bytes()),
+        _ => put_bytes(out, write.context()),
+    }
+    let tag = match write {
+        Write::Value(ValueWrite { intent: Intent::WithContext, .. }) => 0,
+        Write::Value(ValueWrite { intent: Intent::AddSibling, .. }) => 1,
+        Write::Value(ValueWrite { intent: Intent::CreateOnly, .. }) => 2,
+        Write::Value(ValueWrite { intent: Intent::OverwriteAll, .. }) => 3,
+        Write::Update(_) => 4,
+        Write::Value(ValueWrite { intent: Intent::Import, .. }) => 5,
+        Write::Transaction(_) => 6,
+        Write::Merge { .. } => 7,
+    };
+    out.put_u8(tag | if write.is_timed() { IS_TIMED } else { 0 });
+}
+
+fn read_write(r: &mut Reader) -> Result<Write, Malformed> {
+    let (has_bytes, bytes, context, tag) = (r.u8()? == 1, r.bytes()?, r.bytes()?, r.u8()?);
+    let intent = match tag & !IS_TIMED {
+        0 => Intent::WithContext,
+        1 => Intent::AddSibling,
+        2 => Intent::CreateOnly,
+        3 => Intent::OverwriteAll,
+        4 => return Ok(Write::Update(EncodedUpdate(bytes))),
+        5 => Intent::Import,
+        6 => return Ok(Write::Transaction(EncodedTransaction(bytes))),
+        7 => return Ok(Write::Merge { state: bytes, from: RegionId(Reader::new(context).u64()?) }),
+        _ => return Err(Malformed("unknown intent")),
+    };
+    Ok(Write::Value(ValueWrite { value: has_bytes.then_some(bytes), context, intent, is_timed: tag & IS_TIMED != 0 }))
 }
 
 /// `version | kind | fields`, and after a success who answered. A get is only forwarded to a leader.
@@ -298,6 +317,29 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_kind_of_write_has_the_bytes_of_earlier_releases() {
+        let value = |intent, is_timed| {
+            Write::Value(ValueWrite { value: Some("v".into()), context: "c".into(), intent, is_timed })
+        };
+        let writes: [(Write, &[u8]); 9] = [
+            (Write::value(None), b"\0\0\0\0\0\0\0\0\0\0"),
+            (value(Intent::WithContext, true), b"\x01\0\0\0\x01v\0\0\0\x01c\x80"),
+            (value(Intent::AddSibling, false), b"\x01\0\0\0\x01v\0\0\0\x01c\x01"),
+            (value(Intent::CreateOnly, false), b"\x01\0\0\0\x01v\0\0\0\x01c\x02"),
+            (value(Intent::OverwriteAll, false), b"\x01\0\0\0\x01v\0\0\0\x01c\x03"),
+            (Write::Update(EncodedUpdate("u".into())), b"\x01\0\0\0\x01u\0\0\0\0\x04"),
+            (value(Intent::Import, false), b"\x01\0\0\0\x01v\0\0\0\x01c\x05"),
+            (Write::Transaction(EncodedTransaction("t".into())), b"\x01\0\0\0\x01t\0\0\0\0\x06"),
+            (Write::Merge { state: "s".into(), from: RegionId(9) }, b"\x01\0\0\0\x01s\0\0\0\x08\0\0\0\0\0\0\0\x09\x07"),
+        ];
+        for (write, bytes) in writes {
+            let put = Put { ttl_ms: Some(0), ..Put::new(Key::new("b", "k"), write, RequestId(0)) };
+            assert_eq!(encode_put(&put), [b"\x01\0\0\0\x01b\0\0\0\x01k", bytes, &[0; 25]].concat());
+            assert_eq!(decode_forwarded_put(encode_put(&put)), Ok(put));
+        }
+    }
 
     #[test]
     fn each_kind_of_success_keeps_the_nodes_that_took_part() {

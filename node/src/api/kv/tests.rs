@@ -84,10 +84,10 @@ async fn a_get_a_put_and_a_delete_reach_the_engine_and_come_back() {
         assert!(matches!(request, Request::Get(get) if get.key.key() == "k" && get.r == 2));
         to.send(got(&["v".into()]));
         let (put, to) = asked_put(&mut inbox).await;
-        assert_eq!((put.value, put.context, put.w), (Some("v2".into()), "ctx".into(), 3));
+        assert_eq!((put.write.bytes(), put.write.context(), put.w), (Some(&"v2".into()), &"ctx".into(), 3));
         to.send(stored());
         let (delete, to) = asked_put(&mut inbox).await;
-        assert_eq!((delete.value, delete.intent), (None, Intent::OverwriteAll));
+        assert_eq!((delete.write.bytes(), delete.write.intent()), (None, Some(Intent::OverwriteAll)));
         to.send(stored());
         put.request
     });
@@ -156,7 +156,7 @@ async fn what_is_too_large_is_refused_with_the_limits_of_the_cluster_however_lar
     let mut other = kv.clone();
     let call = tokio::spawn(async move { other.put(put(2 << 20)).await });
     let (large, to) = asked_put(&mut inbox).await;
-    assert_eq!(large.value.map(|value| value.len()), Some(2 << 20));
+    assert_eq!(large.write.bytes().map(|value| value.len()), Some(2 << 20));
     to.send(Err(Failure::TooLarge { what: "the value".to_owned(), bytes: 2 << 20, bytes_max: 1_000 }));
     let status = soon(call).await.unwrap().unwrap_err();
     assert_eq!(from_status(&status, true).code, ErrorCode::TooLarge);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_core::config::ClusterConfig;
-use driftkv_core::effect::{AdminRequest, Input, Intent, Put, Request};
+use driftkv_core::effect::{AdminRequest, Input, Intent, Put, Request, Write};
 use driftkv_core::id::{Incarnation, Key, RequestId};
 use driftkv_core::node::{Node, Settings};
 use driftkv_core::store::{Found, Space, Store};
@@ -133,18 +133,16 @@ fn inspect(token: u64, name: &'static str) -> Input {
 fn put(token: u64, bytes: usize) -> Input {
     let put = Put {
         key: key("new"),
-        value: Some(vec![0; bytes].into()),
+        write: Write::value(Some(vec![0; bytes].into())),
         ttl_ms: None,
-        context: Bytes::new(),
-        intent: Intent::AddSibling,
         request: RequestId::default(),
         is_retry: false,
-        is_timed: false,
         user: Bytes::new(),
         r: 1,
         w: 1,
         timeout_ms: 1_000,
-    };
+    }
+    .with_intent(Intent::AddSibling);
     Input::Client { token, has_priority: false, at: Time(1), request: Request::Put(put) }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use driftkv_core::buckets::Buckets;
 use driftkv_core::causality::{Kind, Payload};
 use driftkv_core::config::ClusterConfig;
-use driftkv_core::effect::{Achieved, Failure, Get, Intent, ReadMode, Reply, Request};
+use driftkv_core::effect::{Achieved, Failure, Get, Intent, ReadMode, Reply, Request, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::map::{Change, Edit, Update};
 use driftkv_proto::error::KvError;
@@ -49,16 +49,19 @@ fn a_get_keeps_its_mode_and_options() {
 fn a_put_keeps_all_its_fields() {
     let read = client::put(v1::PutRequest { is_retry: true, intent: 3, ..put() }).unwrap();
     assert_eq!((read.r, read.w, read.timeout_ms, read.is_retry), (1, 3, 250, true));
-    assert_eq!((read.value, read.context), (Some(Bytes::from("v")), Bytes::from("c")));
-    assert_eq!((read.intent, read.request), (Intent::OverwriteAll, RequestId(u128::from_be_bytes([1; 16]))));
+    assert_eq!((read.write.bytes(), read.write.context()), (Some(&Bytes::from("v")), &Bytes::from("c")));
+    assert_eq!(
+        (read.write.intent(), read.request),
+        (Some(Intent::OverwriteAll), RequestId(u128::from_be_bytes([1; 16])))
+    );
 }
 
 #[test]
 fn an_empty_value_is_a_value_and_a_delete_a_tombstone() {
     let empty = client::put(v1::PutRequest { value: Bytes::new(), ..put() }).unwrap();
-    assert_eq!(empty.value, Some(Bytes::new()));
+    assert_eq!(empty.write.bytes(), Some(&Bytes::new()));
     let delete = v1::DeleteRequest { key: "k".into(), ..Default::default() };
-    assert_eq!(client::delete(delete).unwrap().value, None);
+    assert_eq!(client::delete(delete).unwrap().write.bytes(), None);
 }
 
 #[test]
@@ -90,8 +93,8 @@ fn what_cannot_be_used_is_refused_and_named() {
 fn a_session_takes_all_three_kinds() {
     let delete = v1::DeleteRequest { key: "k".into(), intent: 3, ..Default::default() };
     assert!(matches!(client::session(Some(Wire::Get(Default::default()))), Ok(Request::Get(_))));
-    assert!(matches!(client::session(Some(Wire::Put(put()))), Ok(Request::Put(p)) if p.value.is_some()));
-    assert!(matches!(client::session(Some(Wire::Delete(delete))), Ok(Request::Put(p)) if p.value.is_none()));
+    assert!(matches!(client::session(Some(Wire::Put(put()))), Ok(Request::Put(p)) if !p.write.is_delete()));
+    assert!(matches!(client::session(Some(Wire::Delete(delete))), Ok(Request::Put(p)) if p.write.is_delete()));
 }
 
 #[test]
@@ -225,10 +228,10 @@ fn an_update_and_a_read_of_a_map_name_the_same_key_and_not_that_of_the_value() {
     let add = change(Some(v1::change::What::Add(-2)));
     let put = update(false, vec![add.clone()]).unwrap();
     let expected = Update::Changes(vec![Change { name: "n".into(), edit: Edit::Add(-2) }]);
-    assert_eq!((put.intent, put.value), (Intent::Update, Some(expected.encode())));
+    assert_eq!(put.write, Write::update(&expected));
     let get = client::get_map(v1::GetRequest { key: "k".into(), ..Default::default() }).unwrap();
     assert_eq!([put.key, get.key], [Key::map("default", "k"), Key::map("default", "k")]);
-    assert_eq!(update(true, Vec::new()).unwrap().value, Some(Update::Clear.encode()));
+    assert_eq!(update(true, Vec::new()).unwrap().write, Write::update(&Update::Clear));
     for (clear, wrong) in [(true, add), (false, change(None)), (false, change(Some(v1::change::What::Remove(false))))] {
         assert_eq!(update(clear, vec![wrong]).unwrap_err().field, "changes");
     }

@@ -24,7 +24,7 @@ pub fn check(key: &Key, last: &State, facts: &Facts) -> Vec<String> {
         let number = request.0 >> 64;
         format!(
             "put {number} of {:?}, acknowledged, is neither shown nor covered; its dots were {dots:?}",
-            sent.put.value
+            sent.put.write.bytes()
         )
     })
     .collect()
@@ -32,5 +32,5 @@ pub fn check(key: &Key, last: &State, facts: &Facts) -> Vec<String> {
 
 fn is_covered(key: &Key, last: &State, facts: &Facts, dot: Dot, request: RequestId, sent: &Sent) -> bool {
     let is_allowed = || facts.sent.keys().any(|by| facts.may_cover(key, *by, dot, request));
-    hides(last, dot) && (sent.put.value.is_none() || is_allowed())
+    hides(last, dot) && (sent.put.write.is_delete() || is_allowed())
 }

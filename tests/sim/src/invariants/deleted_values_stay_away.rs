@@ -23,7 +23,7 @@ pub fn check(key: &Key, last: &State, facts: &Facts) -> (Vec<String>, usize) {
         for (dot, payload) in last.dots().filter(|(_, p)| p.value.is_some() && p.request != *request) {
             if has_covered(facts, key, last, *request, sent, dot) {
                 broken.push(format!("{:?} is back, covered by put {}", payload.value, request.0 >> 64));
-            } else if sent.put.intent == Intent::WithContext && sent.seen.contains(&payload.request) {
+            } else if sent.put.write.intent() == Some(Intent::WithContext) && sent.seen.contains(&payload.request) {
                 let is_retried = facts.sent.get(&payload.request).is_some_and(|s| s.attempts > 1);
                 by_retry += usize::from(is_retried);
                 if !is_retried {
@@ -38,6 +38,6 @@ pub fn check(key: &Key, last: &State, facts: &Facts) -> (Vec<String>, usize) {
 /// Whether this put must have covered `dot`, judging by its context and by the events that are left
 /// of it.
 fn has_covered(facts: &Facts, key: &Key, last: &State, request: RequestId, sent: &Sent, dot: Dot) -> bool {
-    let by_context = sent.put.intent == Intent::WithContext && covers(&sent.context, dot);
+    let by_context = sent.put.write.intent() == Some(Intent::WithContext) && covers(&sent.context, dot);
     by_context || facts.mints_of(key, request).any(|(own, mint)| last.knows(own) && hides(&mint.after, dot))
 }

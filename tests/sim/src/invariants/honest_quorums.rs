@@ -153,7 +153,8 @@ fn check_put(node: usize, put: &Put, achieved: &Achieved, facts: &Facts) -> Opti
     let is_backed = achieved.primaries <= primaries && achieved.fallbacks <= fallbacks
         || facts.reaped.get(&put.key).is_some_and(is_reaped);
     // A put that replaces what it finds may have read a sloppy quorum before.
-    let may_have_read = facts.config.sloppy && matches!(put.intent, Intent::CreateOnly | Intent::OverwriteAll);
+    let may_have_read =
+        facts.config.sloppy && matches!(put.write.intent(), Some(Intent::CreateOnly | Intent::OverwriteAll));
     let is_strict = achieved.primaries >= w && (achieved.is_strict || !may_have_read);
     (!is_backed || counted(achieved, facts) < w || achieved.is_strict != is_strict).then(|| {
         let number = put.request.0 >> 64;

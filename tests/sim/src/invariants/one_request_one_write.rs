@@ -23,7 +23,7 @@ pub fn shown(token: u64, outcome: &Result<Reply, Failure>, facts: &Facts) -> Vec
             broken.push(format!("put {} is shown twice", payload.request.0 >> 64));
         }
         let sent = facts.sent.get(&payload.request);
-        if sent.is_none_or(|s| s.put.key != get.key || s.put.value != payload.value) {
+        if sent.is_none_or(|s| s.put.key != get.key || s.put.write.bytes() != payload.value.as_ref()) {
             broken.push(format!("{:?} is shown as put {:?}, which did not write it", payload.value, payload.request));
         }
     }

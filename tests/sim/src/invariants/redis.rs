@@ -99,7 +99,7 @@ impl RedisKeys {
         let (key, request) = match request {
             Request::Get(get) => (get.key.clone(), None),
             Request::Put(put) => {
-                let transaction = Transaction::decode(put.value.clone().unwrap_or_default());
+                let transaction = Transaction::decode(put.write.bytes().cloned().unwrap_or_default());
                 self.sent.insert(put.request, transaction.expect("clients send whole transactions").steps);
                 (put.key.clone(), Some(put.request))
             }

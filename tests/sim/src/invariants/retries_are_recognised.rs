@@ -83,10 +83,10 @@ impl Retries {
     pub fn replies(&mut self, token: u64, outcome: &Result<Reply, Failure>, facts: &Facts) -> Option<String> {
         let is_owed = self.owed.remove(&token);
         let put = facts.put_of(token)?;
-        let is_same = put.value == facts.sent.get(&put.request)?.put.value;
+        let is_same = put.write.bytes() == facts.sent.get(&put.request)?.put.write.bytes();
         let number = put.request.0 >> 64;
         match outcome {
-            Ok(_) if !is_same => Some(format!("{:?} is answered like a retry of put {number}", put.value)),
+            Ok(_) if !is_same => Some(format!("{:?} is answered like a retry of put {number}", put.write.bytes())),
             Ok(Reply::Put { was_applied: false, .. }) if is_owed => Some(format!("put {number} was written again")),
             Err(Failure::RequestIdReused) if is_same => Some(format!("a retry of put {number} is taken for another")),
             _ => None,

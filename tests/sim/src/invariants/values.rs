@@ -77,7 +77,7 @@ impl Values {
         let story = self.stories.entry(key.clone()).or_insert_with(|| Story::new(key.is_map()));
         let before = story.writes.iter().enumerate().filter_map(|(at, write)| Some((at, write.primaries?))).collect();
         let write = put.map(|put| story.sent(put, terms, facts));
-        let replaces = put.is_some_and(|put| terms.is_timed || put.intent != Intent::WithContext);
+        let replaces = put.is_some_and(|put| terms.is_timed || put.write.intent() != Some(Intent::WithContext));
         let clock = facts.clocks[node];
         self.asked.insert(token, Asked { key: key.clone(), write, clock, r: terms.r, replaces, before });
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use driftkv_core::effect::{
-    AdminRequest, Get, Input, Intent, Put, ReadMode, RegionWait, Reply, Request, Watch, Watched,
+    AdminRequest, Get, Input, Intent, Put, ReadMode, RegionWait, Reply, Request, Watch, Watched, Write,
 };
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::map::{Change, Edit, Update};
@@ -53,31 +53,27 @@ pub struct Writer {
 }
 
 /// A write, with the counter that it adds to and the amount.
-pub type Write = (Put, Option<(&'static str, i64)>);
+pub type CountedPut = (Put, Option<(&'static str, i64)>);
 
 impl Writer {
     /// A put of a new value beside the others.
     pub fn put(&mut self, key: &Key) -> Put {
         self.next += 1;
-        Put {
-            value: Some(format!("v{}", self.next).into()),
-            ttl_ms: None,
-            intent: Intent::WithContext,
-            ..Put::of_transaction(key.clone(), &transaction("DEL"), RequestId(u128::from(self.next) << 64 | 0x5eed))
-        }
+        let write = Write::value(Some(format!("v{}", self.next).into()));
+        Put::new(key.clone(), write, RequestId(u128::from(self.next) << 64 | 0x5eed))
     }
 
     pub fn delete(&mut self, key: &Key) -> Put {
-        Put { value: None, intent: Intent::OverwriteAll, ..self.put(key) }
+        Put { write: Write::value(None), ..self.put(key) }.with_intent(Intent::OverwriteAll)
     }
 
     pub fn update(&mut self, name: &'static str, edit: Edit) -> Put {
         let update = Update::Changes(vec![Change { name: name.into(), edit }]);
-        Put { value: Some(update.encode()), intent: Intent::Update, ..self.put(&shared_keys()[2]) }
+        Put { write: Write::update(&update), ..self.put(&shared_keys()[2]) }
     }
 
     /// The next increment of a counter, unless it has had all.
-    pub fn add(&mut self, name: &'static str) -> Option<Write> {
+    pub fn add(&mut self, name: &'static str) -> Option<CountedPut> {
         let count = self.adds.entry(name).or_default();
         let amount = (*count < ADDS_MAX).then(|| 1 << (2 * std::mem::replace(count, *count + 1)))?;
         let put = match name {
@@ -92,7 +88,7 @@ impl Writer {
     }
 
     /// Returns the token.
-    pub fn write(&mut self, world: &mut World, node: usize, (put, adds): Write) -> u64 {
+    pub fn write(&mut self, world: &mut World, node: usize, (put, adds): CountedPut) -> u64 {
         world.oracle.asked(self.next + 1, world.hosts[node].cluster, &put, adds);
         self.ask(world, node, Request::Put(put))
     }
@@ -140,7 +136,7 @@ pub struct Clients {
     contexts: BTreeMap<Key, Bytes>,
     errands: BTreeMap<u64, Errand>,
     /// Each with its time and its node.
-    retries: Vec<(Time, usize, Write)>,
+    retries: Vec<(Time, usize, CountedPut)>,
     watcher: Watcher,
 }
 
@@ -270,7 +266,7 @@ impl Clients {
         }
     }
 
-    fn choose(&mut self, world: &mut World, node: usize, key: &Key) -> Option<Write> {
+    fn choose(&mut self, world: &mut World, node: usize, key: &Key) -> Option<CountedPut> {
         let (removes, life_ms) = (chance(world, self.removes), world.rng.random_range(1..8) * 100);
         let ttl_ms = chance(world, self.mortal).then_some(life_ms);
         let put = match (key.is_redis(), key.is_map()) {
@@ -288,7 +284,9 @@ impl Clients {
             (_, true) if chance(world, self.retried) && world.is_linked() => return self.writer.add(RETRIED),
             (_, true) => return self.writer.add(COUNTED),
             _ if removes => self.writer.delete(key),
-            _ => Put { context: self.contexts.get(key).cloned().unwrap_or_default(), ttl_ms, ..self.writer.put(key) },
+            _ => {
+                Put { ttl_ms, ..self.writer.put(key) }.with_context(self.contexts.get(key).cloned().unwrap_or_default())
+            }
         };
         Some((put, None))
     }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use driftkv_core::causality::{Dot, Kind, Part, Payload, State};
-use driftkv_core::effect::{Failure, Put, Reply};
+use driftkv_core::effect::{self, Failure, Put, Reply};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::Layout;
 use driftkv_core::map::{self, Change, Content, Edit, Entry, Update};
@@ -108,7 +108,7 @@ impl Oracle {
     pub fn asked(&mut self, token: u64, cluster: usize, put: &Put, adds: Option<(&'static str, i64)>) {
         self.asked.insert(token, (put.request, cluster));
         let removal = Update::Changes(vec![Change { name: COUNTED.into(), edit: Edit::Remove }]);
-        let removes_counter = put.value == Some(removal.encode());
+        let removes_counter = put.write == effect::Write::update(&removal);
         self.writes.entry(put.request).or_insert(Sent {
             key: put.key.clone(),
             adds,

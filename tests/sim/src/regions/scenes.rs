@@ -3,7 +3,7 @@
 mod busy;
 
 use driftkv_core::causality::State;
-use driftkv_core::effect::{AdminRequest, Put};
+use driftkv_core::effect::{AdminRequest, Put, Write};
 use driftkv_core::id::Key;
 use driftkv_core::layout::{self, Duty, Member, Order};
 use driftkv_core::map::Edit;
@@ -113,7 +113,7 @@ fn a_key_changes_while_its_state_crosses(stage: &mut Stage) {
 /// The quick answers to hashes and small states must not take back the time that it needs.
 fn a_large_state_needs_several_timeouts_for_a_slow_link(stage: &mut Stage) {
     stage.world.wan.bytes_a_ms = Some(20);
-    let put = Put { value: Some(vec![7; 60_000].into()), ..stage.writer.put(&plain()) };
+    let put = Put { write: Write::value(Some(vec![7; 60_000].into())), ..stage.writer.put(&plain()) };
     stage.write(0, (put, None));
     for _ in 0..25 {
         stage.add(0, COUNTED);

@@ -4,7 +4,7 @@ use driftkv_core::id::Key;
 use driftkv_core::layout::Order;
 use driftkv_core::message::RegionRequest;
 
-use super::clients::{Write, Writer};
+use super::clients::{CountedPut, Writer};
 use super::ending::{converge, unconverged};
 use super::faults::recover;
 use super::operator::{NAMES, order_for, order_to_share};
@@ -93,7 +93,7 @@ impl Stage {
     }
 
     /// Sends a write, which must succeed.
-    pub fn write(&mut self, node: usize, write: Write) {
+    pub fn write(&mut self, node: usize, write: CountedPut) {
         let token = self.writer.write(&mut self.world, node, write);
         let is_done = |(to, answer): &(u64, Answer)| *to == token && matches!(answer, Answer::Reply(Ok(_)));
         self.until("a write succeeds", |world| world.answers.iter().any(is_done));

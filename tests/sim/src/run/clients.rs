@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use driftkv_core::causality::Context;
-use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply, Request};
+use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply, Request, ValueWrite, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::time::Time;
 use rand::RngExt;
@@ -115,14 +115,15 @@ impl Clients {
         }
         let put = self.done[world.rng.random_range(0..self.done.len())].clone();
         // A put that reads must also be recognised if it is a first attempt that comes late.
-        let reads = matches!(put.intent, Intent::OverwriteAll | Intent::CreateOnly);
+        let reads = matches!(put.write.intent(), Some(Intent::OverwriteAll | Intent::CreateOnly));
         let put = Put { is_retry: !reads || self.next.is_multiple_of(2), ..put };
         let facts = &world.judge.facts;
         if facts.sent.get(&put.request).is_some_and(|sent| facts.must_recognise(&put, sent)) {
-            let value = if chance(world, 30) { Some(self.value(world)) } else { put.value.clone() };
+            let value = if chance(world, 30) { Some(self.value(world)) } else { put.write.bytes().cloned() };
             self.repeats.insert(self.next + 1);
-            self.send(world, c, Request::Put(Put { value, ..put }));
-        } else if put.intent != Intent::OverwriteAll {
+            let Write::Value(write) = put.write else { unreachable!("these clients put only values") };
+            self.send(world, c, Request::Put(Put { write: Write::Value(ValueWrite { value, ..write }), ..put }));
+        } else if put.write.intent() != Some(Intent::OverwriteAll) {
             // If an overwrite ran again, it would hide newer values.
             self.retry(world, c, put);
         }
@@ -213,18 +214,17 @@ impl Clients {
         let (r, w) = (self.quorum(world), self.quorum(world));
         let put = Put {
             key,
-            value,
+            write: Write::value(value),
             ttl_ms,
-            context: token,
-            intent,
             request,
             is_retry: false,
-            is_timed: false,
             user: Bytes::new(),
             r,
             w,
             timeout_ms: 0,
-        };
+        }
+        .with_intent(intent)
+        .with_context(token);
         let (attempts, refusals, primaries) = (1, 0, 0);
         let sent = Sent { put: put.clone(), context, seen, attempts, refusals, is_acknowledged: false, primaries };
         world.judge.facts.sent.insert(request, sent);

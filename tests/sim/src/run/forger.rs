@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use driftkv_core::causality::{Actor, Context, Epoch};
-use driftkv_core::effect::{Intent, Put, Request};
+use driftkv_core::effect::{Put, Request, Write};
 use driftkv_core::id::{Incarnation, Key, RequestId};
 use driftkv_core::time::Time;
 
@@ -39,19 +39,17 @@ impl Forger {
         let writer = |number| (Actor { incarnation, epoch: Epoch { boot: 1, number } }, 1);
         let context = Context((0..WRITERS_MAX as u64 * 3 / 4).map(writer).collect());
         let put = Put {
-            context: context.to_token(CLUSTER, &key),
-            key,
-            value: Some(Bytes::from_static(b"forged")),
+            key: key.clone(),
+            write: Write::value(Some(Bytes::from_static(b"forged"))),
             ttl_ms: None,
-            intent: Intent::WithContext,
             request: RequestId(u128::from(token) << 64),
             is_retry: false,
-            is_timed: false,
             user: Bytes::new(),
             r: 0,
             w: 0,
             timeout_ms: 0,
-        };
+        }
+        .with_context(context.to_token(CLUSTER, &key));
         let (seen, attempts, refusals, primaries) = (BTreeSet::new(), 1, 0, 0);
         let sent = Sent { put: put.clone(), context, seen, attempts, refusals, is_acknowledged: false, primaries };
         world.judge.facts.sent.insert(put.request, sent);

@@ -83,14 +83,17 @@ impl History {
         };
         let call = &mut self.calls[place];
         (call.attempts, call.quorum) = (call.attempts + 1, call.quorum.min(quorum));
-        if let Request::Put(Put { intent: Intent::OverwriteAll, r: asked, .. }) = request {
+        if let Request::Put(Put { write, r: asked, .. }) = request
+            && write.intent() == Some(Intent::OverwriteAll)
+        {
             call.reads = call.reads.into_iter().chain([usual(*asked, r)]).min();
         }
         self.asked.insert(token, place);
     }
 
     fn put(&mut self, client: usize, put: &Put, seen: BTreeSet<RequestId>, now: Time) -> usize {
-        let (request, is_delete, intent) = (put.request, put.value.is_none(), put.intent);
+        let (request, is_delete, intent) =
+            (put.request, put.write.is_delete(), put.write.intent().expect("histories have only values"));
         let place = self.begin(client, put.key.clone(), now, What::Put { request, is_delete, intent, seen });
         self.places.insert(request, place);
         place
@@ -243,6 +246,7 @@ fn broken(reads: &Staleness, sessions: &Sessions, promises: &Promises) -> Vec<St
 mod tests {
     use bytes::Bytes;
     use driftkv_core::causality::{Kind, Payload};
+    use driftkv_core::effect::Write;
     use driftkv_core::effect::{Achieved, Get};
 
     use super::*;
@@ -260,20 +264,20 @@ mod tests {
             kind: Kind::Plain,
         };
         let put = |request, intent| {
-            Request::Put(Put {
-                ttl_ms: None,
-                key: key.clone(),
-                value: Some(Bytes::new()),
-                context: Bytes::new(),
-                intent,
-                request: RequestId(request),
-                is_retry: false,
-                is_timed: false,
-                user: Bytes::new(),
-                r: 0,
-                w: 0,
-                timeout_ms: 0,
-            })
+            Request::Put(
+                Put {
+                    ttl_ms: None,
+                    key: key.clone(),
+                    write: Write::value(Some(Bytes::new())),
+                    request: RequestId(request),
+                    is_retry: false,
+                    user: Bytes::new(),
+                    r: 0,
+                    w: 0,
+                    timeout_ms: 0,
+                }
+                .with_intent(intent),
+            )
         };
         let get = Request::Get(Get { key: key.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 });
         let done = Ok(Reply::Put {

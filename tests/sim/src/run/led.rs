@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
-use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply, Request};
+use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply, Request, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::time::Time;
 use rand::RngExt;
@@ -106,7 +106,7 @@ impl Led {
                 (Request::Put(put), Ok(Reply::Put { context, .. })) => {
                     let did = place.map(|place| self.history[&put.key][place].did);
                     did.into_iter().for_each(|did| self.end(&put.key, place, world.now, did));
-                    self.clients[c].read.insert(put.key, (context, put.value.map(|_| put.request)));
+                    self.clients[c].read.insert(put.key, (context, put.write.bytes().map(|_| put.request)));
                 }
                 (Request::Put(put), Err(Failure::Conflict | Failure::AlreadyExists { .. })) => {
                     if let Some(OpKind::Swap(from, _)) = place.map(|place| self.history[&put.key][place].did) {
@@ -193,18 +193,17 @@ impl Led {
         }
         let put = Put {
             key,
-            value,
+            write: Write::value(value),
             ttl_ms,
-            context,
-            intent,
             request,
             is_retry: false,
-            is_timed: false,
             user: Bytes::new(),
             r: 0,
             w: 0,
             timeout_ms: 0,
-        };
+        }
+        .with_intent(intent)
+        .with_context(context);
         self.send(world, c, Request::Put(put), Some(place));
     }
 

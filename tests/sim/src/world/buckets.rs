@@ -3,7 +3,7 @@
 
 use driftkv_core::buckets::{Bucket, Buckets, Conflicts};
 use driftkv_core::config::Mode;
-use driftkv_core::effect::{Intent, Request};
+use driftkv_core::effect::{Request, Write};
 use driftkv_core::feature::Feature;
 use driftkv_core::quota::Quota;
 use rand::RngExt;
@@ -75,9 +75,9 @@ impl World {
     /// The request comes first, then the bucket, then the cluster.
     pub fn terms(&self, node: usize, request: &Request) -> Terms {
         let bucket = &self.machines[node].bucket;
-        let (r, w, ttl_ms, intent) = match request {
-            Request::Get(get) => (get.r, 0, None, None),
-            Request::Put(put) => (put.r, put.w, put.ttl_ms, Some(put.intent)),
+        let (r, w, ttl_ms, is_update) = match request {
+            Request::Get(get) => (get.r, 0, None, false),
+            Request::Put(put) => (put.r, put.w, put.ttl_ms, matches!(put.write, Write::Update(_))),
         };
         let of_cluster = self.tuning.maps.map_or(0, |tuning| tuning.cluster_ttl_ms);
         let knows_times =
@@ -86,7 +86,7 @@ impl World {
             r: if r > 0 { r } else { bucket.read_quorum.unwrap_or(self.config.read_quorum) },
             w: if w > 0 { w } else { bucket.write_quorum.unwrap_or(self.config.write_quorum) },
             ttl_ms: ttl_ms.or(bucket.default_ttl_ms).unwrap_or(of_cluster),
-            is_timed: bucket.conflicts == Conflicts::LastWriteWins && knows_times && intent != Some(Intent::Update),
+            is_timed: bucket.conflicts == Conflicts::LastWriteWins && knows_times && !is_update,
         }
     }
 }

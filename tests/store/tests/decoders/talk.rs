@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use driftkv_core::config::ClusterConfig;
-use driftkv_core::effect::{AdminRequest, Effect, Get, Input, Intent, Put, ReadMode, Request};
+use driftkv_core::effect::{AdminRequest, Effect, Get, Input, Intent, Put, ReadMode, Request, Write};
 use driftkv_core::feature::LEVEL;
 use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
 use driftkv_core::layout::{Layout, Member, Progress};
@@ -113,20 +113,20 @@ impl Talk {
                 r: 0,
                 timeout_ms: 0,
             }),
-            _ => Request::Put(Put {
-                is_timed: false,
-                user: Bytes::new(),
-                ttl_ms: None,
-                key,
-                value: (!number.is_multiple_of(7)).then(|| Bytes::from(format!("value {number}"))),
-                context: Bytes::new(),
-                intent,
-                request: RequestId(number.into()),
-                is_retry: number.is_multiple_of(5),
-                r: 0,
-                w: 0,
-                timeout_ms: 0,
-            }),
+            _ => Request::Put(
+                Put {
+                    user: Bytes::new(),
+                    ttl_ms: None,
+                    key,
+                    write: Write::value((!number.is_multiple_of(7)).then(|| Bytes::from(format!("value {number}")))),
+                    request: RequestId(number.into()),
+                    is_retry: number.is_multiple_of(5),
+                    r: 0,
+                    w: 0,
+                    timeout_ms: 0,
+                }
+                .with_intent(intent),
+            ),
         };
         let request = if number % 5 < 2 { for_a_map(request, number) } else { request };
         self.input(node, Input::Client { token: number, has_priority: false, at: self.now, request });
@@ -175,8 +175,8 @@ fn for_a_map(request: Request, number: u64) -> Request {
     match request {
         Request::Get(get) => Request::Get(Get { key: map(&get.key), ..get }),
         Request::Put(put) => {
-            let value = Some(update(number).encode());
-            Request::Put(Put { key: map(&put.key), value, intent: Intent::Update, ..put })
+            let write = Write::update(&update(number));
+            Request::Put(Put { key: map(&put.key), write, ..put })
         }
     }
 }

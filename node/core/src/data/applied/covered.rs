@@ -256,12 +256,13 @@ impl Covered {
     /// Whether any attempt of this request may have a dedup record. It reads nothing, and is seldom true in vain.
     pub(crate) fn may_have(&self, key: &Key, request: RequestId) -> bool {
         let may_have = |id| self.generations.iter().any(|generation| generation.may_have(id));
-        may_have(request) || (key.is_map() && may_have(request.inverted()) && !planted(Bug::InvertedIdOverlooked))
+        may_have(request)
+            || (key.kind().has_provisionals() && may_have(request.inverted()) && !planted(Bug::InvertedIdOverlooked))
     }
 
     /// Whether a retry of this update has a dedup record, even if no state here knows its dot.
     pub(crate) fn has_retry(&self, store: &dyn Store, key: &Key, request: RequestId) -> Result<bool, StoreError> {
-        Ok(key.is_map() && self.find(store, key, request.inverted())?.is_some())
+        Ok(key.kind().has_provisionals() && self.find(store, key, request.inverted())?.is_some())
     }
 
     /// The dedup record of `key` with this id, if there is one.

@@ -30,8 +30,9 @@ struct Lifetimes<'a> {
 
 impl Lifetimes<'_> {
     fn of(state: &State) -> Lifetimes<'_> {
-        let (baselines, is_redis) = (Baselines::of(state), state.dots().any(|(_, payload)| is_expiry(payload)));
-        let living = items(state).take_while(|_| is_redis).filter(|(_, payload, _)| baselines.lives_until(payload) > 0);
+        let (baselines, has_expiry) = (Baselines::of(state), state.dots().any(|(_, payload)| is_expiry(payload)));
+        let living =
+            items(state).take_while(|_| has_expiry).filter(|(_, payload, _)| baselines.lives_until(payload) > 0);
         Lifetimes { names: living.map(|(_, _, item)| &item.name).collect(), baselines }
     }
 

@@ -1,4 +1,4 @@
-//! What a client asks of a map. It travels as the value of a put, so forwards and retries need nothing new.
+//! What a client asks of a map. It travels in a put, so forwards and retries need nothing new.
 //!
 //! `1 (u8) | grows (u8) | count (u32) | changes`. A change is `name | 0, value`, `name | 1, amount (i64)` or
 //! `name | 2`. An import is `name | 3, overwrites (u8), value` or `name | 4, overwrites (u8), count (i64)`.
@@ -29,6 +29,10 @@ pub enum Update {
     /// Removes all names.
     Clear,
 }
+
+/// An [`Update`] as a put carries it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EncodedUpdate(pub(crate) Bytes);
 
 /// What an update does to one name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,11 +111,6 @@ impl Update {
         if grows == update.grows() { Ok(update) } else { Err(Malformed("an update contradicts itself")) }
     }
 
-    /// Whether the update with this encoding does nothing but remove.
-    pub(crate) fn only_removes(encoded: &[u8]) -> bool {
-        encoded.get(1) == Some(&0)
-    }
-
     /// Refuses an update that no map would take.
     pub(crate) fn check(&self, limits: &Limits) -> Result<(), Refusal> {
         let Update::Changes(changes) = self else { return Ok(()) };
@@ -156,6 +155,18 @@ impl Update {
 
     pub(super) fn grows(&self) -> bool {
         self.changes().iter().any(|change| change.edit != Edit::Remove)
+    }
+}
+
+impl EncodedUpdate {
+    /// Errors: another node has sent bytes that are no update.
+    pub fn decode(&self) -> Result<Update, Malformed> {
+        Update::decode(self.0.clone())
+    }
+
+    /// Whether it does nothing but remove.
+    pub(crate) fn only_removes(&self) -> bool {
+        self.0.get(1) == Some(&0)
     }
 }
 

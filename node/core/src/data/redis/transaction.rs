@@ -1,5 +1,5 @@
 //! The steps that one request takes on one key. A command, a `MULTI` block and a script are all transactions.
-//! One that writes travels as the value of a put, so forwards need nothing new.
+//! One that writes travels in a put, so forwards need nothing new.
 //!
 //! `1 (u8) | grows (u8) | is ordered (u8) | is watched (u8) | version (u128, if watched) | count (u32) | steps`
 //!
@@ -36,6 +36,10 @@ pub struct Transaction {
     /// The version that the key must still have ([`Snapshot::version`]).
     pub watched: Option<u128>,
 }
+
+/// A [`Transaction`] as a put carries it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EncodedTransaction(pub(crate) Bytes);
 
 /// One step, which has one reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -237,7 +241,7 @@ impl Transaction {
         from_first_read.any(|step| step.is_write() && !step.is_ordered())
     }
 
-    /// Its form as the value of a put.
+    /// Its form in a put.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(32 + self.steps.iter().map(Step::size).sum::<usize>());
         // A read beside a write shows what that write replaces, as a condition does.
@@ -268,23 +272,6 @@ impl Transaction {
     pub fn is_within_limits(&self) -> bool {
         let scripts = self.steps.iter().filter(|step| matches!(step, Step::Script(_)));
         self.steps.len() <= STEPS_MAX && scripts.count() <= SCRIPTS_MAX
-    }
-
-    /// Whether the transaction with this encoding adds no bytes to its key.
-    pub(crate) fn only_removes(encoded: &[u8]) -> bool {
-        encoded.get(1) == Some(&0)
-    }
-
-    /// Whether the transaction with this encoding must run at the first owner of its key.
-    pub(crate) fn is_ordered(encoded: &[u8]) -> bool {
-        encoded.get(2) == Some(&1)
-    }
-
-    /// The same encoding for a transaction that runs at the first owner whatever its steps are.
-    pub(crate) fn order(encoded: Bytes) -> Bytes {
-        let mut encoded = BytesMut::from(encoded);
-        encoded.iter_mut().skip(2).take(1).for_each(|is_ordered| *is_ordered = 1);
-        encoded.freeze()
     }
 
     /// Answers a transaction that only reads.
@@ -325,5 +312,29 @@ impl Transaction {
             draft.interrupt.take().map_or(Ok(reply), Err)
         };
         self.steps.iter().map(run).collect()
+    }
+}
+
+impl EncodedTransaction {
+    /// Errors: another node has sent bytes that are no transaction.
+    pub fn decode(&self) -> Result<Transaction, Malformed> {
+        Transaction::decode(self.0.clone())
+    }
+
+    /// Whether it adds no bytes to its key.
+    pub(crate) fn only_removes(&self) -> bool {
+        self.0.get(1) == Some(&0)
+    }
+
+    /// Whether it must run at the first owner of its key.
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.0.get(2) == Some(&1)
+    }
+
+    /// The same transaction, which runs at the first owner whatever its steps are.
+    pub(crate) fn ordered(self) -> EncodedTransaction {
+        let mut encoded = BytesMut::from(self.0);
+        encoded.iter_mut().skip(2).take(1).for_each(|is_ordered| *is_ordered = 1);
+        EncodedTransaction(encoded.freeze())
     }
 }

@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 
+use super::quotas::{redis, set};
 use super::reads::{delete, sized, three};
 use super::{Net, five, put_of, value};
 use crate::base::config::Mode;
+use crate::base::id::RequestId;
 use crate::base::store::{Space, Store};
 use crate::serve::replica::load;
-use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Reply, Request};
+use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Reply, Request, Write};
 
 const LIMIT: u64 = 1 << 20;
 
@@ -35,7 +37,7 @@ fn a_full_node_refuses_values_and_goes_on_with_reads_and_deletes() {
     assert_eq!(net.sent.len(), sent, "a refused value goes nowhere");
     let (siblings, context) = net.get(owners[1], 4, true);
     assert_eq!(siblings, [value("a")]);
-    net.put(owners[1], 5, Put { value: None, context, ..put_of("", 5) });
+    net.put(owners[1], 5, Put { write: Write::value(None), ..put_of("", 5) }.with_context(context));
     assert!(net.replies[&5].is_ok(), "{:?}", net.replies[&5]);
     assert!(net.get(owners[2], 6, true).0.is_empty());
 }
@@ -86,7 +88,7 @@ fn a_put_that_too_few_disks_would_keep_is_refused_before_it_is_written() {
     assert!(is_refused(&net, 2) && net.stores[owners[0]].last_commit() == before);
     fill(&mut net, &owners[1..], 8);
     net.pass(2_000);
-    net.put(owners[0], 3, Put { intent: Intent::OverwriteAll, ..put_of("c", 3) });
+    net.put(owners[0], 3, put_of("c", 3).with_intent(Intent::OverwriteAll));
     assert_eq!(net.get(owners[1], 4, true).0, [value("c")]);
 }
 
@@ -97,7 +99,11 @@ fn values_that_come_between_two_looks_do_not_fill_the_disk() {
     fill(&mut net, &owners, 5);
     for token in 0..10 {
         let value = Some(Bytes::from(vec![7; LIMIT as usize / 64]));
-        net.put(owners[0], token, Put { value, intent: Intent::AddSibling, ..put_of("", u128::from(token)) });
+        net.put(
+            owners[0],
+            token,
+            Put { write: Write::value(value), ..put_of("", u128::from(token)) }.with_intent(Intent::AddSibling),
+        );
     }
     let taken = (0..10).filter(|token| net.replies[token].is_ok()).count();
     assert!((1..=4).contains(&taken), "{taken}");
@@ -126,7 +132,8 @@ fn deletes_are_refused_before_they_use_up_the_log_and_go_on_when_it_has_space() 
         let keys = net.fill("b", 20, sized(100_000));
         leave_in_logs(&mut net, MARGIN + 4_000);
         for (token, key) in (100..).zip(&keys) {
-            let put = Put { key: key.clone(), value: None, intent: Intent::OverwriteAll, ..put_of("", token.into()) };
+            let put = Put { key: key.clone(), write: Write::value(None), ..put_of("", token.into()) }
+                .with_intent(Intent::OverwriteAll);
             net.put(0, token, put);
             net.pass(20);
         }
@@ -172,4 +179,31 @@ fn a_read_that_would_have_to_write_is_refused_if_the_log_has_no_space() {
         assert!(net.replies[&100].is_ok() && is_refused(&net, 101), "{mode:?}: {:?}", net.replies);
         assert_eq!(net.stores[node].written(Space::Data).len(), 1);
     }
+}
+
+#[test]
+fn a_redis_command_does_not_store_what_it_has_read_in_a_log_without_space() {
+    let (mut net, large) = (three(Mode::Leaderless), set(100_000));
+    net.put(0, 1, large.clone());
+    net.pass(100);
+    net.stores[0].delete(Space::Data, large.key.storage_key());
+    net.nodes[0].look_at_log(MARGIN + 4_000);
+    net.put(0, 2, Put { request: RequestId(2), ..set(1) });
+    assert!(net.replies[&1].is_ok() && is_refused(&net, 2), "{:?}", net.replies);
+    assert_eq!(net.stores[0].written(Space::Data).len(), 0);
+}
+
+#[test]
+fn a_leader_does_not_write_an_unchanged_redis_key_again_to_a_log_without_space() {
+    let mut net = three(Mode::Leader);
+    let leader = (0..3).find(|node| net.nodes[*node].status().leads).unwrap();
+    net.put(leader, 1, set(100_000));
+    net.pass(100);
+    net.nodes[leader].look_at_log(MARGIN + 4_000);
+    let before = net.stores[leader].written(Space::Data).clone();
+    net.put(leader, 2, Put { request: RequestId(2), is_retry: true, ..redis(&["SETNX k v"]) });
+    net.pass(100);
+    assert!(net.stores[leader].written(Space::Data) == &before, "the record was written again");
+    let failure = net.replies[&2].as_ref().unwrap_err();
+    assert!(matches!(failure.cause(), Failure::DiskFull { .. }) && failure.maybe_applied(), "{failure}");
 }

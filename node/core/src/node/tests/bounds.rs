@@ -6,7 +6,7 @@ use crate::base::id::{ClusterId, Incarnation};
 use crate::base::time::Time;
 use crate::data::causality::{Actor, Context, Epoch};
 use crate::serve::replica::load;
-use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Request};
+use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Request, Write};
 
 fn five_with_siblings(siblings_max: u32) -> Net {
     let limits = Limits { siblings_max, ..Limits::default() };
@@ -33,7 +33,11 @@ fn a_request_that_expired_in_the_queue_is_not_run() {
 fn blind_tombstones_count_towards_the_sibling_cap() {
     let mut net = five_with_siblings(5);
     for n in 0..9 {
-        net.put(0, n, Put { value: None, intent: Intent::AddSibling, ..put_of("", u128::from(n) + 1) });
+        net.put(
+            0,
+            n,
+            Put { write: Write::value(None), ..put_of("", u128::from(n) + 1) }.with_intent(Intent::AddSibling),
+        );
     }
     assert!(net.replies[&4].is_ok());
     assert_eq!(net.replies[&5], Err(Failure::TooManySiblings { siblings: 5, siblings_max: 5 }));
@@ -45,13 +49,13 @@ fn a_stale_context_is_as_blind_as_none() {
     net.put(0, 1, put_of("a", 1));
     let context = net.get(0, 2, false).1;
     for n in 10..30 {
-        net.put(0, n, Put { context: context.clone(), ..put_of("b", u128::from(n)) });
+        net.put(0, n, put_of("b", u128::from(n)).with_context(context.clone()));
     }
     assert!(net.replies[&14].is_ok());
     assert!(matches!(net.replies[&15], Err(Failure::TooManySiblings { siblings: 5, .. })), "{:?}", net.replies[&15]);
     let (siblings, context) = net.get(0, 40, false);
     assert_eq!(siblings.len(), 5);
-    net.put(0, 41, Put { context, ..put_of("c", 41) });
+    net.put(0, 41, put_of("c", 41).with_context(context));
     assert_eq!(net.get(0, 42, false).0.len(), 1, "a put that covers some is never refused");
 }
 
@@ -60,7 +64,7 @@ fn an_operation_leaves_no_timer_behind() {
     let mut net = five();
     let (owners, fallbacks) = net.owners();
     for n in 0..50 {
-        let put = Put { intent: Intent::OverwriteAll, timeout_ms: 60_000, ..put_of("v", u128::from(n)) };
+        let put = Put { timeout_ms: 60_000, ..put_of("v", u128::from(n)) }.with_intent(Intent::OverwriteAll);
         net.put(if n % 2 == 0 { owners[0] } else { fallbacks[0] }, n, put);
         net.get(fallbacks[1], 1_000 + n, n % 3 == 0);
     }
@@ -114,13 +118,13 @@ fn invented_writers_stop_at_a_limit_and_the_key_stays_usable() {
             let writer = |number| Actor { incarnation: Incarnation(100 + token), epoch: Epoch { boot: 1, number } };
             let context = Context((0..count).map(|number| (writer(number), counter)).collect());
             let context = context.to_token(ClusterId(9), &super::key());
-            net.put(owners[token as usize % 3], token, Put { context, ..put_of("v", token.into()) });
+            net.put(owners[token as usize % 3], token, put_of("v", token.into()).with_context(context));
         }
         for refused in [2, 4, 18] {
             assert!(matches!(net.replies[&refused], Err(Failure::BadContext(_))), "{:?}", net.replies[&refused]);
         }
         let context = net.get(0, 50, false).1;
-        net.put(0, 51, Put { context, ..put_of("honest", 51) });
+        net.put(0, 51, put_of("honest", 51).with_context(context));
         assert_eq!(net.get(1, 52, false).0, [super::value("honest")]);
         let record = load(&net.stores[owners[0]], &super::key()).unwrap().unwrap().record;
         assert_eq!(record.state.writer_count(), 8_192);

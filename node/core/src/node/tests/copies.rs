@@ -8,7 +8,7 @@ use crate::base::feature::LEVEL;
 use crate::base::id::{CommitNo, Incarnation};
 use crate::data::store::MemStore;
 use crate::node::Node;
-use crate::shared::effect::{Effect, Input, Intent, Put};
+use crate::shared::effect::{Effect, Input, Intent};
 use crate::shared::message::{Envelope, Message};
 
 fn three() -> Net {
@@ -77,7 +77,7 @@ fn the_commits_of_a_copy_are_not_held_against_its_original() {
 fn a_write_after_a_missed_rollback_is_not_covered_by_one_that_the_disk_has_lost() {
     for is_key_known in [false, true] {
         let mut net = three();
-        let replacing = |text, request| Put { intent: Intent::OverwriteAll, ..put_of(text, request) };
+        let replacing = |text, request| put_of(text, request).with_intent(Intent::OverwriteAll);
         if is_key_known {
             net.put(0, 1, replacing("zero", 1));
         }

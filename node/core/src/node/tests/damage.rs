@@ -83,7 +83,7 @@ fn a_put_succeeds_although_its_coordinator_or_leader_is_damaged() {
     for (mode, node) in [Mode::Leaderless, Mode::Leader].into_iter().flat_map(|mode| (0..3).map(move |n| (mode, n))) {
         let mut net = three(mode);
         net.damage(node, Flaw::Value);
-        net.put(node, 2, Put { intent: Intent::OverwriteAll, ..put_of("b", 2) });
+        net.put(node, 2, put_of("b", 2).with_intent(Intent::OverwriteAll));
         net.pass(200);
         assert!(net.replies[&2].is_ok() && net.is_whole(node), "{mode:?} n{node}: {:?}", net.replies[&2]);
         assert_eq!(net.read_soon(node, ReadMode::Monotonic), Ok(vec![value("b")]));

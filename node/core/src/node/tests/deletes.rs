@@ -1,10 +1,10 @@
 //! Deletes that come without a context.
 
 use super::{five, put_of, value};
-use crate::shared::effect::{Failure, Intent, Put};
+use crate::shared::effect::{Failure, Intent, Put, Write};
 
 fn delete(request: u128) -> Put {
-    Put { value: None, ..put_of("", request) }
+    Put { write: Write::value(None), ..put_of("", request) }
 }
 
 #[test]
@@ -22,7 +22,7 @@ fn a_delete_without_a_context_is_refused_by_every_node_while_the_key_has_a_value
     }
     assert_eq!(net.get(0, 10, true).0, [value("v")]);
 
-    net.put(0, 11, Put { intent: Intent::OverwriteAll, ..delete(11) });
+    net.put(0, 11, delete(11).with_intent(Intent::OverwriteAll));
     assert!(net.get(0, 12, true).0.is_empty());
     net.put(0, 13, delete(13));
     assert!(net.replies[&13].is_ok(), "nothing is left that it could miss");

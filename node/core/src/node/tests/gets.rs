@@ -140,7 +140,7 @@ fn silent_owners_are_followed_one_by_one() {
 fn a_get_that_waits_only_for_its_own_disk_asks_nobody_else() {
     let (mut net, owners, _) = written();
     net.unsynced.insert(owners[0]);
-    net.put(owners[0], 3, Put { intent: Intent::OverwriteAll, ..put_of("w", 3) });
+    net.put(owners[0], 3, put_of("w", 3).with_intent(Intent::OverwriteAll));
     assert_eq!(net.send(owners[0], Request::Get(get_of(2))).len(), 1);
     net.tick_after(owners[0], 20);
     assert!(net.asked().len() == 1 && !net.replies.contains_key(&2));
@@ -198,7 +198,7 @@ fn monotonic_gets_hurried_gets_and_the_reads_of_puts_ask_all_owners() {
     for request in [
         Request::Get(Get { mode: ReadMode::Monotonic, ..get_of(2) }),
         Request::Get(Get { timeout_ms: 30, ..get_of(2) }),
-        Request::Put(Put { intent: Intent::OverwriteAll, ..put_of("w", 2) }),
+        Request::Put(put_of("w", 2).with_intent(Intent::OverwriteAll)),
         Request::Put(Put { is_retry: true, ..put_of("x", 3) }),
     ] {
         assert_eq!(net.send(owners[0], request.clone()), owners[1..], "{request:?}");

@@ -6,7 +6,7 @@ use crate::base::id::Key;
 use crate::base::store::{Space, Store};
 use crate::data::map::{Change, Edit, Update};
 use crate::serve::replica::stored;
-use crate::shared::effect::{Failure, Intent, Put};
+use crate::shared::effect::{Failure, Intent, Put, Write};
 
 const LIMIT: u64 = 1_000;
 /// With this much, a node refuses clients, but not its peers.
@@ -42,14 +42,14 @@ fn far_above_the_limit_only_new_keys_are_refused() {
         net.pass(100);
         fill(&mut net, &[0, 1, 2], 5 * LIMIT);
         let context = net.get(1, 2, true).1;
-        net.put(1, 3, Put { context, ..put_of("b", 3) });
+        net.put(1, 3, put_of("b", 3).with_context(context));
         net.put(1, 4, other(4));
         net.pass(100);
         assert!(net.replies[&3].is_ok() && is_refused(&net, 4), "{mode:?}: {:?}", net.replies);
         let (siblings, context) = net.get(2, 5, true);
         assert_eq!(siblings, [value("b")]);
-        net.put(2, 6, Put { value: None, context, ..put_of("", 6) });
-        net.put(2, 7, Put { value: None, intent: Intent::OverwriteAll, ..other(7) });
+        net.put(2, 6, Put { write: Write::value(None), ..put_of("", 6) }.with_context(context));
+        net.put(2, 7, Put { write: Write::value(None), ..other(7) }.with_intent(Intent::OverwriteAll));
         net.pass(100);
         assert!(net.replies[&6].is_ok() && net.replies[&7].is_ok(), "{mode:?}: {:?}", net.replies);
     }
@@ -102,7 +102,7 @@ fn a_key_that_only_its_coordinator_lacks_can_be_overwritten() {
     net.put(0, 1, put_of("a", 1));
     let context = net.get(0, 2, false).1;
     assert!(!holds(&net, 2));
-    net.put(2, 3, Put { context, ..put_of("b", 3) });
+    net.put(2, 3, put_of("b", 3).with_context(context));
     assert_eq!(net.get(0, 4, false).0, [value("b")]);
 }
 
@@ -116,7 +116,7 @@ fn peers_at_their_limit_stop_new_keys_before_they_are_written_and_no_overwrite()
     let before = net.stores[0].last_commit();
     net.put(0, 3, Put { key: Key::new("b", "third"), ..put_of("v", 3) });
     assert!(is_refused(&net, 3) && net.stores[0].last_commit() == before, "{:?}", net.replies[&3]);
-    net.put(0, 4, Put { intent: Intent::OverwriteAll, w: 3, ..put_of("b", 4) });
+    net.put(0, 4, Put { w: 3, ..put_of("b", 4) }.with_intent(Intent::OverwriteAll));
     assert!(net.replies[&4].is_ok(), "{:?}", net.replies[&4]);
 }
 
@@ -125,12 +125,12 @@ fn at_the_limit_a_delete_of_an_absent_key_succeeds_and_writes_nothing() {
     for mode in [Mode::Leaderless, Mode::Leader] {
         let mut net = three(mode);
         fill(&mut net, &[0, 1, 2], NEARLY);
-        net.put(0, 1, Put { value: None, intent: Intent::OverwriteAll, ..put_of("", 1) });
+        net.put(0, 1, Put { write: Write::value(None), ..put_of("", 1) }.with_intent(Intent::OverwriteAll));
         net.pass(100);
         let context = net.get(1, 2, true).1;
-        net.put(1, 3, Put { value: None, context, ..put_of("", 3) });
-        let remove = Update::Changes(vec![Change { name: "n".into(), edit: Edit::Remove }]).encode();
-        net.put(2, 4, Put { key: Key::map("b", "k"), value: Some(remove), intent: Intent::Update, ..put_of("", 4) });
+        net.put(1, 3, Put { write: Write::value(None), ..put_of("", 3) }.with_context(context));
+        let write = Write::update(&Update::Changes(vec![Change { name: "n".into(), edit: Edit::Remove }]));
+        net.put(2, 4, Put { key: Key::map("b", "k"), write, ..put_of("", 4) });
         net.pass(100);
         assert!(net.replies[&1].is_ok() && net.replies[&3].is_ok() && is_refused(&net, 4), "{:?}", net.replies);
         assert!(net.stores.iter().all(|store| store.written(Space::Data).is_empty()), "{mode:?}");
@@ -142,7 +142,8 @@ fn a_replica_at_its_limit_keeps_a_tombstone_only_if_it_covers_something() {
     for mode in [Mode::Leaderless, Mode::Leader] {
         let mut net = three(mode);
         let full = (0..3).find(|node| !net.nodes[*node].status().leads).unwrap();
-        let (other_node, delete) = ((full + 1) % 3, |put| Put { value: None, intent: Intent::OverwriteAll, ..put });
+        let (other_node, delete) =
+            ((full + 1) % 3, |put| Put { write: Write::value(None), ..put }.with_intent(Intent::OverwriteAll));
         fill(&mut net, &[full], LIMIT);
         net.put(other_node, 1, put_of("a", 1));
         net.pass(100);

@@ -41,7 +41,7 @@ fn a_swap_that_never_counted_is_not_done_because_an_unfinished_write_has_covered
     net.pass(1_000);
     net.put(0, 1, put_of("first", 1));
     let context = net.get(0, 2, true).1;
-    let swap = |value, request| Put { context: context.clone(), timeout_ms: 50, ..put_of(value, request) };
+    let swap = |value, request| Put { timeout_ms: 50, ..put_of(value, request) }.with_context(context.clone());
     // The swap stays on the leader. The next put reads a majority, but what it writes stays there too.
     net.cut.extend([1, 2]);
     net.unsynced.insert(0);

@@ -129,7 +129,7 @@ fn large_values_are_read_only_if_they_are_asked_for() {
         assert!(bytes_sent(&net) < 1_000);
         let listed = list(&mut net, 0, &Filter { prefix: "19".into(), ..bucket("b", false) }).unwrap();
         let [(_, Some(Shown::Values(values)))] = &listed[..] else { panic!("{listed:?}") };
-        assert_eq!((&values[0].value, net.counts.records), (&sized(100_000).value, 2));
+        assert_eq!((&values[0].value, net.counts.records), (&sized(100_000).write.bytes().cloned(), 2));
     }
 }
 

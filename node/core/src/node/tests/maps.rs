@@ -11,8 +11,8 @@ fn three() -> Net {
 }
 
 fn update(edit: Edit, request: u128) -> Put {
-    let value = Some(Update::Changes(vec![Change { name: Bytes::new(), edit }]).encode());
-    Put { key: Key::map("b", "k"), value, intent: Intent::Update, ..put_of("", request) }
+    let write = Write::update(&Update::Changes(vec![Change { name: Bytes::new(), edit }]));
+    Put { key: Key::map("b", "k"), write, ..put_of("", request) }
 }
 
 fn count(net: &mut Net, node: usize, token: u64) -> Vec<Content> {
@@ -55,8 +55,8 @@ fn an_increment_that_is_retried_on_the_other_side_of_a_cut_counts_once() {
 fn a_map_and_a_value_of_one_key_know_nothing_of_each_other() {
     let mut net = three();
     net.put(0, 1, update(Edit::Add(3), 1));
-    net.put(0, 2, Put { intent: Intent::OverwriteAll, ..put_of("v", 2) });
-    net.put(0, 3, Put { key: Key::map("b", "k"), intent: Intent::OverwriteAll, ..put_of("v", 3) });
+    net.put(0, 2, put_of("v", 2).with_intent(Intent::OverwriteAll));
+    net.put(0, 3, Put { key: Key::map("b", "k"), ..put_of("v", 3) }.with_intent(Intent::OverwriteAll));
     assert!(matches!(net.replies[&3], Err(Failure::InvalidArgument(_))));
     assert_eq!((net.get(1, 4, false).0, count(&mut net, 1, 5)), (vec![value("v")], vec![Content::Count(3)]));
 }
@@ -84,7 +84,7 @@ fn a_slow_clock_loses_no_later_write_and_old_siblings_stay_until_the_next_put() 
     net.put(0, 4, put_of("early", 4));
     net.put(1, 5, put_of("late", 5));
     assert_eq!(net.get(2, 6, false).0, [value("late")]);
-    net.put(2, 7, Put { intent: Intent::AddSibling, ..put_of("beside", 7) });
+    net.put(2, 7, put_of("beside", 7).with_intent(Intent::AddSibling));
     assert_eq!(net.get(2, 8, false).0, [value("late"), value("beside")]);
 }
 

@@ -78,7 +78,7 @@ fn a_member_that_has_left_holds_nothing_and_never_returns_but_its_contexts_stay_
     net.order(Order { newcomers, ..duty(2, Duty::Leave) });
     net.pass(5_000);
     assert_eq!((net.keys(), net.nodes[2].status().state), (vec![101, 101, 0, 101], NodeState::Retired));
-    net.put(3, 3, Put { context, ..put_of("new", 3) });
+    net.put(3, 3, put_of("new", 3).with_context(context));
     assert_eq!(net.get(0, 4, false).0, [value("new")]);
     assert!(refusal(net.order(Order { newcomers: vec![member(2)], ..Order::default() })).contains("for good"));
     let commits = |net: &Net| net.stores.iter().map(Store::last_commit).collect::<Vec<_>>();
@@ -135,7 +135,7 @@ fn a_higher_limit_counts_at_once() {
     let mut net = filled(3);
     for n in 0..32 {
         let (key, value) = (Key::new("large", n.to_string()), Some(vec![0; 100_000].into()));
-        net.put(0, n, Put { key, value, ..put_of("", n.into()) });
+        net.put(0, n, Put { key, write: Write::value(value), ..put_of("", n.into()) });
     }
     let newcomers = vec![net.start(None)];
     net.order(Order { newcomers, move_rate: Some(1_024), ..Order::default() });
@@ -193,7 +193,11 @@ fn a_listing_has_each_live_key_once_although_its_replicas_differ() {
     net.cut.insert(0);
     for n in 90..130 {
         let (key, value) = (Key::new("b", n.to_string()), value("v").filter(|_| n >= 100));
-        net.put(1, n, Put { key, value, intent: Intent::OverwriteAll, ..put_of("", n.into()) });
+        net.put(
+            1,
+            n,
+            Put { key, write: Write::value(value), ..put_of("", n.into()) }.with_intent(Intent::OverwriteAll),
+        );
     }
     net.cut.clear();
     let wanted: BTreeSet<Key> = (0..90).chain(100..130).map(|n| Key::new("b", n.to_string())).collect();

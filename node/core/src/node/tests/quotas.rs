@@ -42,11 +42,11 @@ impl Net {
 
 fn fields(count: usize, bytes: usize) -> Put {
     let change = |n: usize| Change { name: n.to_string().into(), edit: Edit::Put(vec![0; bytes].into()) };
-    let value = Some(Update::Changes((0..count).map(change).collect()).encode());
-    Put { key: Key::map("b", "k"), value, intent: Intent::Update, ..put_of("", 0) }
+    let write = Write::update(&Update::Changes((0..count).map(change).collect()));
+    Put { key: Key::map("b", "k"), write, ..put_of("", 0) }
 }
 
-fn redis(lines: &[&str]) -> Put {
+pub(super) fn redis(lines: &[&str]) -> Put {
     let step = |line: &&str| {
         let mut words = line.split(' ').map(|word| Bytes::from(word.to_owned()));
         Command::find(&words.next().unwrap()).unwrap().call(words.collect()).unwrap().steps.remove(0).1
@@ -55,7 +55,7 @@ fn redis(lines: &[&str]) -> Put {
     Put::of_transaction(Key::redis(b"b", "k"), &transaction, RequestId(0))
 }
 
-fn set(bytes: usize) -> Put {
+pub(super) fn set(bytes: usize) -> Put {
     redis(&[&format!("SET k {}", "x".repeat(bytes))])
 }
 
@@ -92,7 +92,7 @@ fn a_full_bucket_takes_the_next_window_of_a_counter_but_no_empty_sibling() {
     net.set_quota(1);
     net.pass(100);
     assert!(net.takes(window));
-    assert!(!net.takes(Put { intent: Intent::AddSibling, ..put_of("", 0) }));
+    assert!(!net.takes(put_of("", 0).with_intent(Intent::AddSibling)));
 }
 
 #[test]
@@ -102,7 +102,11 @@ fn a_node_that_joins_does_not_take_its_first_partitions_for_the_whole_ring() {
     for partition in 0..16 {
         let (bucket, bytes) = if partition < 8 { ("b", 1) } else { ("other", 4_000) };
         let key = (0..).map(|n: u32| Key::new(bucket, n.to_string())).find(|key| key.partition(16).0 == partition);
-        assert!(net.takes(Put { key: key.unwrap(), value: Some(vec![0; bytes].into()), ..put_of("", 0) }));
+        assert!(net.takes(Put {
+            key: key.unwrap(),
+            write: Write::value(Some(vec![0; bytes].into())),
+            ..put_of("", 0)
+        }));
     }
     let newcomers = vec![net.start(None)];
     net.set_quota(1 << 20);

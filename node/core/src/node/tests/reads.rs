@@ -7,7 +7,7 @@ use super::{Net, five, put_of};
 use crate::base::config::{ClusterConfig, Mode};
 use crate::base::id::Key;
 use crate::data::store::{Flaw, Space, Store};
-use crate::shared::effect::{AdminReply, AdminRequest, Input, Intent, Put};
+use crate::shared::effect::{AdminReply, AdminRequest, Input, Intent, Put, Write};
 use crate::shared::message::Message;
 
 pub(super) fn three(mode: Mode) -> Net {
@@ -21,7 +21,7 @@ impl Net {
     pub(super) fn overwrite(&mut self, node: usize, key: &Key, put: Put) {
         let token = self.replies.last_key_value().map_or(1, |(token, _)| token + 1);
         let request = crate::base::id::RequestId(token.into());
-        self.put(node, token, Put { key: key.clone(), intent: Intent::OverwriteAll, request, ..put });
+        self.put(node, token, Put { key: key.clone(), request, ..put }.with_intent(Intent::OverwriteAll));
         if !self.replies.contains_key(&token) {
             self.pass(50);
         }
@@ -42,11 +42,11 @@ impl Net {
 }
 
 pub(super) fn sized(bytes: usize) -> Put {
-    Put { value: Some(Bytes::from(vec![7; bytes])), ..put_of("", 0) }
+    Put { write: Write::value(Some(Bytes::from(vec![7; bytes]))), ..put_of("", 0) }
 }
 
 pub(super) fn delete() -> Put {
-    Put { value: None, ..put_of("", 0) }
+    Put { write: Write::value(None), ..put_of("", 0) }
 }
 
 /// Gives `node` an earlier record of `key`, or none, and starts it again.
@@ -133,7 +133,7 @@ fn the_reads_of_requests_are_foreseen_and_an_equal_replica_reads_nothing_for_a_g
     let context = net.get(owners[0], 2, false).1;
     assert_eq!((net.counts.records, net.counts.foreseen), (1, 1));
     net.get(fallbacks[0], 3, false);
-    net.put(fallbacks[0], 4, Put { context, ..put_of("b", 4) });
+    net.put(fallbacks[0], 4, put_of("b", 4).with_context(context));
     assert!(net.replies[&4].is_ok() && net.counts.records >= 6 && net.counts.unforeseen == 0, "{:?}", net.counts);
 }
 

@@ -22,7 +22,7 @@ fn records(net: &Net) -> usize {
 fn deleted() -> Net {
     let mut net = five();
     net.put(0, 1, put_of("old", 1));
-    net.put(0, 2, Put { value: None, intent: Intent::OverwriteAll, ..put_of("", 2) });
+    net.put(0, 2, Put { write: Write::value(None), ..put_of("", 2) }.with_intent(Intent::OverwriteAll));
     net
 }
 
@@ -52,10 +52,14 @@ fn reaping_goes_by_the_mode_of_the_layout_whatever_the_settings_say() {
     let owner = net.owners().0.into_iter().min().unwrap();
     net.put(owner, 1, put_of("old", 1));
     let (_, context) = net.get(owner, 2, false);
-    net.put(owner, 3, Put { context: context.clone(), ..put_of("kept", 3) });
+    net.put(owner, 3, put_of("kept", 3).with_context(context.clone()));
     // Under a leader, the newest of these tombstones would beat the value.
     for (token, node) in (4..).zip(net.owners().0.into_iter().filter(|node| *node != owner)) {
-        net.put(node, token, Put { value: None, context: context.clone(), ..put_of("", token.into()) });
+        net.put(
+            node,
+            token,
+            Put { write: Write::value(None), ..put_of("", token.into()) }.with_context(context.clone()),
+        );
     }
     for node in 0..5 {
         net.nodes[node].shared.settings.cluster.mode = Mode::Leader;
@@ -138,7 +142,7 @@ fn expired_siblings_do_not_fill_the_cap_even_behind_a_value_that_lives_longer() 
     let mut net = five();
     net.put(0, 1, Put { ttl_ms: Some(3_600_000), ..put_of("stays", 1) });
     for token in 2..250 {
-        net.put(0, token, Put { ttl_ms: Some(10), intent: Intent::AddSibling, ..put_of("short", token.into()) });
+        net.put(0, token, Put { ttl_ms: Some(10), ..put_of("short", token.into()) }.with_intent(Intent::AddSibling));
         assert!(matches!(net.replies[&token], Ok(Reply::Put { siblings: 2, .. })), "{:?}", net.replies[&token]);
         net.pass(10);
     }
@@ -151,20 +155,20 @@ fn a_key_that_lives_drops_its_dead_writers_and_old_contexts_still_work() {
     let owner = net.owners().0[0];
     for token in 1..40 {
         net.restart(owner, net.stores[owner].clone());
-        net.put(owner, token, Put { intent: Intent::OverwriteAll, ..put_of("v", token.into()) });
+        net.put(owner, token, put_of("v", token.into()).with_intent(Intent::OverwriteAll));
     }
     let (_, long) = net.get(0, 50, false);
     seconds(&mut net, 130);
     let (values, short) = net.get(0, 51, false);
     assert_eq!((values, long.len(), short.len()), (vec![value("v")], 13 + 39 * 28, 13 + 28));
-    net.put(1, 52, Put { context: long, ..put_of("next", 52) });
+    net.put(1, 52, put_of("next", 52).with_context(long));
     assert_eq!(net.get(0, 53, false).0, [value("next")]);
 }
 
 #[test]
 fn a_key_that_lives_remembers_the_puts_of_the_writers_that_it_drops_also_after_a_move() {
     let mut net = Net::new(3, ClusterConfig { partitions: 16, ..ClusterConfig::default() });
-    let delete = Put { value: None, intent: Intent::OverwriteAll, ..put_of("", 2) };
+    let delete = Put { write: Write::value(None), ..put_of("", 2) }.with_intent(Intent::OverwriteAll);
     let puts = [put_of("replaced", 1), delete, Put { ttl_ms: Some(10), ..put_of("expired", 3) }];
     for (token, node) in [(0, 0), (1, 0), (2, 1)] {
         net.put(node, token, puts[token as usize].clone());

@@ -46,7 +46,7 @@ fn the_conflict_of_a_retry_is_certain_only_if_no_late_attempt_can_succeed() {
     let first = net.get(0, 3, false).1;
     net.put(0, 4, put_of("second", 4));
     let mut refusal = |token: u64, context: &Bytes, is_retry| {
-        net.put(1, token, Put { context: context.clone(), is_retry, ..put_of("late", token.into()) });
+        net.put(1, token, Put { is_retry, ..put_of("late", token.into()) }.with_context(context.clone()));
         net.pass(50);
         net.replies[&token].clone().unwrap_err()
     };

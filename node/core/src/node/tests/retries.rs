@@ -3,7 +3,7 @@
 
 use super::{Net, five, put_of, value};
 use crate::serve::replica::load;
-use crate::shared::effect::{Failure, Intent, Put, Reply};
+use crate::shared::effect::{Failure, Intent, Put, Reply, Write};
 
 fn retry(value: &'static str, request: u128) -> Put {
     Put { is_retry: true, ..put_of(value, request) }
@@ -22,7 +22,7 @@ fn restart_all(net: &mut Net) {
 /// Reads the key and deletes what it shows.
 fn delete(net: &mut Net, node: usize, token: u64, request: u128) {
     let context = net.get(node, token, false).1;
-    net.put(node, token + 1, Put { value: None, context, ..put_of("", request) });
+    net.put(node, token + 1, Put { write: Write::value(None), ..put_of("", request) }.with_context(context));
     assert!(net.replies[&(token + 1)].is_ok(), "{:?}", net.replies[&(token + 1)]);
 }
 
@@ -72,7 +72,7 @@ fn whoever_confirms_a_retry_recognises_the_next_one() {
     let record = load(&net.stores[owners[0]], &super::key()).unwrap().unwrap().record;
     let context = record.state.context().to_token(crate::base::id::ClusterId(9), &super::key());
     net.cut.clear();
-    net.put(owners[1], 2, Put { value: None, context, ..put_of("", 2) });
+    net.put(owners[1], 2, Put { write: Write::value(None), ..put_of("", 2) }.with_context(context));
     assert_recognised(&mut net, owners[0], 3, retry("v", 1));
     for owner in [owners[1], owners[2]] {
         assert_recognised(&mut net, owner, 10 + owner as u64, Put { r: 1, ..retry("v", 1) });
@@ -85,7 +85,7 @@ fn a_request_id_that_wrote_one_value_writes_no_other() {
         let mut net = five();
         net.put(0, 1, put_of("a", 1));
         if is_covered {
-            net.put(1, 2, Put { intent: Intent::OverwriteAll, ..put_of("b", 2) });
+            net.put(1, 2, put_of("b", 2).with_intent(Intent::OverwriteAll));
         }
         let shown = net.get(0, 3, true).0;
         assert_eq!(shown, [value(if is_covered { "b" } else { "a" })]);
@@ -94,7 +94,8 @@ fn a_request_id_that_wrote_one_value_writes_no_other() {
         restart_all(&mut net);
         for node in 0..5 {
             let token = 10 * (1 + node as u64);
-            for (token, put) in [(token, retry("c", 1)), (token + 1, Put { value: None, ..retry("", 1) })] {
+            for (token, put) in [(token, retry("c", 1)), (token + 1, Put { write: Write::value(None), ..retry("", 1) })]
+            {
                 net.put(node, token, put);
                 assert_eq!(net.replies[&token], Err(Failure::RequestIdReused), "through node {node}");
             }

@@ -233,13 +233,13 @@ fn a_context_that_covers_what_was_never_written_is_refused() {
     ];
     for (token, map) in forged.into_iter().enumerate() {
         let context = Context(map.into_iter().collect()).to_token(ClusterId(9), &key());
-        net.put(owners[0], token as u64, Put { context, ..put_of("v", token as u128) });
+        net.put(owners[0], token as u64, put_of("v", token as u128).with_context(context));
         let reply = &net.replies[&(token as u64)];
         assert!(matches!(reply, Err(Failure::BadContext(_))), "{token}: {reply:?}");
     }
     net.put(owners[0], 50, put_of("v", 50));
     let context = net.get(owners[0], 51, false).1;
-    net.put(owners[0], 52, Put { context, ..put_of("w", 52) });
+    net.put(owners[0], 52, put_of("w", 52).with_context(context));
     assert_eq!(net.get(1, 53, true).0, [value("w")]);
 }
 
@@ -265,7 +265,7 @@ fn a_context_may_name_any_number_of_writers_that_replicas_know() {
     // The first owner coordinates both puts, and knows none of the writers before the first.
     for (token, node) in [(1, owners[0]), (3, fallbacks[1])] {
         let context = if token == 1 { many.to_token(ClusterId(9), &key()) } else { net.get(0, 9, true).1 };
-        net.put(node, token, Put { context, ..put_of("v", u128::from(token)) });
+        net.put(node, token, put_of("v", u128::from(token)).with_context(context));
         assert!(net.replies[&token].is_ok(), "{:?}", net.replies[&token]);
     }
     assert_eq!(net.get(owners[2], 5, true).0.len(), 1);
@@ -279,7 +279,7 @@ fn an_epoch_that_was_covered_before_it_was_made_hides_no_write() {
     let next = net.nodes[owners[1]].minting.next().number;
     let map = (next..next + 20).map(|number| (actor(number), 1_000)).collect();
     let context = Context(map).to_token(ClusterId(9), &key());
-    net.put(owners[0], 1, Put { context, ..put_of("a", 1) });
+    net.put(owners[0], 1, put_of("a", 1).with_context(context));
     net.put(owners[1], 2, put_of("b", 2));
     assert_eq!(net.get(0, 3, false).0, [value("a"), value("b")]);
 }
@@ -313,7 +313,7 @@ fn a_fallback_that_coordinates_is_no_copy_beside_the_owner_it_stands_for() {
     let mut net = five();
     let (owners, fallbacks) = net.owners();
     owners.iter().for_each(|owner| net.cut(*owner));
-    let put = Put { intent: Intent::OverwriteAll, ..put_of("v", 1) };
+    let put = put_of("v", 1).with_intent(Intent::OverwriteAll);
     net.put(fallbacks[0], 1, Put { r: 1, ..put });
     assert!(matches!(net.replies[&1], Ok(Reply::Put { .. })), "{:?}", net.replies[&1]);
     // The first owner is back while the others are not. The coordinator holds the hint for this

@@ -48,7 +48,7 @@ fn three() -> Net {
 fn fill(net: &mut Net, keys: u64, value_bytes: usize) {
     for n in 0..keys {
         let (key, value) = (Key::new("large", n.to_string()), Some(vec![0; value_bytes].into()));
-        net.put(0, n, Put { key, value, ..put_of("", n.into()) });
+        net.put(0, n, Put { key, write: Write::value(value), ..put_of("", n.into()) });
     }
 }
 
@@ -56,7 +56,7 @@ fn fill(net: &mut Net, keys: u64, value_bytes: usize) {
 fn is_done_within(net: &mut Net, seconds: u64, is_done: impl Fn(&Net) -> bool) -> bool {
     (0..seconds * 2).any(|n| {
         let key = Key::new("small", n.to_string());
-        net.put(0, 1_000 + n, Put { key, value: None, ..put_of("", (1_000 + n).into()) });
+        net.put(0, 1_000 + n, Put { key, write: Write::value(None), ..put_of("", (1_000 + n).into()) });
         net.pass(500);
         is_done(net)
     })

@@ -7,7 +7,7 @@ use crate::base::config::{ClusterConfig, Limits, Mode};
 use crate::base::id::{Incarnation, Key};
 use crate::data::causality::{Actor, Context, Epoch};
 use crate::serve::watch::WATCHES_MAX;
-use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Reply, Request, Watch};
+use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Reply, Request, Watch, Write};
 use crate::shared::message::Message;
 
 fn watch_of(key: Key, since: &Bytes, wait_ms: u32) -> Watch {
@@ -38,7 +38,7 @@ impl Net {
 
     fn replace(&mut self, node: usize, text: &'static str, ttl_ms: Option<u64>) {
         let token = self.replies.len() as u64 + 1;
-        self.put(node, token, Put { intent: Intent::OverwriteAll, ttl_ms, ..put_of(text, token.into()) });
+        self.put(node, token, Put { ttl_ms, ..put_of(text, token.into()) }.with_intent(Intent::OverwriteAll));
         assert!(self.replies[&token].is_ok(), "{:?}", self.replies[&token]);
     }
 
@@ -194,7 +194,7 @@ fn fallbacks_do_not_make_a_bookmark_forget_a_delete() {
     let mut net = five();
     let (owners, others) = net.owners();
     net.replace(owners[0], "old", None);
-    net.put(owners[0], 100, Put { intent: Intent::OverwriteAll, value: None, ..put_of("", 100) });
+    net.put(owners[0], 100, Put { write: Write::value(None), ..put_of("", 100) }.with_intent(Intent::OverwriteAll));
     let since = net.bookmark(others[0]);
     assert_fails_without_owners(&mut net, &since);
 }
@@ -219,7 +219,7 @@ fn a_key_with_more_writers_than_a_bookmark_holds_does_not_look_deleted() {
     let writer = |number| Actor { incarnation: Incarnation(100), epoch: Epoch { boot: 1, number } };
     let many = Context((0..70).map(|number| (writer(number), 1)).collect());
     let context = many.to_token(net.nodes[0].shared.cluster_id(), &key());
-    net.put(owners[0], 1, Put { context, ..put_of("kept", 1) });
+    net.put(owners[0], 1, put_of("kept", 1).with_context(context));
     let since = net.bookmark(others[0]);
     assert!(net.replies[&1].is_ok() && since.len() < 100, "{since:?}");
     assert_fails_without_owners(&mut net, &since);
@@ -283,7 +283,7 @@ fn simultaneous_overwrites_are_never_refused_for_siblings() {
     let mut net = Net::new(3, ClusterConfig { partitions: 16, limits, ..ClusterConfig::default() });
     let at = net.now;
     let put = |token: u64| {
-        let request = Request::Put(Put { intent: Intent::OverwriteAll, ..put_of("v", token.into()) });
+        let request = Request::Put(put_of("v", token.into()).with_intent(Intent::OverwriteAll));
         Input::Client { token, has_priority: false, at, request }
     };
     net.input_all(0, (1..=50).map(put));

@@ -11,16 +11,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::base::config::Mode;
-use crate::base::id::{Key, PartitionId};
+use crate::base::data_kind::DataKind;
+use crate::base::id::PartitionId;
 use crate::base::planted::{Bug, planted};
 use crate::base::recent::Recent;
 use crate::base::settings::Settings;
 use crate::base::time::Time;
 use crate::base::timers::Timers;
 use crate::data::causality::{Actor, State};
+use crate::data::item_reaping::ItemReaping;
 use crate::data::map;
 use crate::data::record::Record;
-use crate::data::redis;
 use crate::data::winner::winner;
 
 /// The most by which one look at the clock makes keys older.
@@ -89,7 +90,7 @@ impl Backlog {
     pub(super) fn note(&mut self, place: &[u8], state: &State, hash: u64) {
         self.remove(place);
         // Dedup records that a move brings later may resolve a provisional increment, so each one gets another look.
-        let has_provisionals = Key::is_map_at(place) && !map::awaited_attempts(state).is_empty();
+        let has_provisionals = DataKind::at(place).has_provisionals() && !map::awaited_attempts(state).is_empty();
         if let Some(reapable_ms) = if has_provisionals { Some(0) } else { self.reapable_at(place, state) } {
             // A state that another reader gives back has waited before.
             let wait_ms = if self.reaped.contains(hash) { self.again_ms() } else { self.wait_ms(position(place)) };
@@ -184,11 +185,8 @@ impl Backlog {
     /// From when on a state is worth a round, by the wall clock: when nothing lives, when many writers are dead,
     /// or when a writer has died that takes values with it.
     fn reapable_at(&self, place: &[u8], state: &State) -> Option<u64> {
-        if Key::is_map_at(place) && !self.is_leader_mode() && !state.is_empty() {
-            return map::reapable_at(state, self.settings.dead_writers_max);
-        }
-        if Key::is_redis_at(place) && !self.is_leader_mode() && !state.is_empty() {
-            return redis::reap::reapable_at(state, self.settings.dead_writers_max);
+        if let Some(rules) = ItemReaping::of(DataKind::at(place), self.is_leader_mode()).filter(|_| !state.is_empty()) {
+            return (rules.reapable_at)(state, self.settings.dead_writers_max);
         }
         let (mut dead, mut next) = (0, None);
         for (_, dies_ms) in self.deaths(state) {

@@ -7,9 +7,8 @@ use super::{OFFER_BYTES, Reaping, is_leaderless_map, offer_of, prefetch, reap_co
 use crate::base::id::Key;
 use crate::base::store::{Found, StoreError};
 use crate::data::index::walk;
-use crate::data::map;
+use crate::data::item_reaping::ItemReaping;
 use crate::data::record::Stored;
-use crate::data::redis;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::lead;
 use crate::serve::replica::{Replica, load};
@@ -102,12 +101,9 @@ impl Reaping {
             return Ok(None);
         }
         let deaths = state.writers().map(|(_, dies_ms)| dies_ms);
-        let expires_ms = deaths.filter(|dies_ms| *dies_ms <= replica.shared.wall_ms()).max().unwrap_or(0);
-        let expires_ms = if is_leaderless_map(replica.shared, &key) {
-            let expired_by = if key.is_redis() { redis::reap::expired_by } else { map::expired_by };
-            expired_by(&state, replica.shared.wall_ms())
-        } else {
-            expires_ms
+        let expires_ms = match ItemReaping::of(key.kind(), replica.shared.leader().is_some()) {
+            Some(rules) => (rules.expired_by)(&state, replica.shared.wall_ms()),
+            None => deaths.filter(|dies_ms| *dies_ms <= replica.shared.wall_ms()).max().unwrap_or(0),
         };
         let candidate = offer_of(key, hash, &state, expires_ms);
         Ok(is_partition_stable(replica.shared, &candidate.key).then_some(candidate))

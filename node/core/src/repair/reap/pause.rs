@@ -72,7 +72,7 @@ impl Pauses {
         let work_ms = SYNCS_RESERVED * self.sync_ms + ROUND_TRIPS_OF_UPDATE * round_trip_ms;
         let wait_ms = (timeout_ms / 3).min(timeout_ms.saturating_sub(work_ms));
         if let Request::Put(put) = &request {
-            pause.bytes += put.bytes_added().unwrap_or(0);
+            pause.bytes += put.write.bytes_added().unwrap_or(0);
         }
         let is_full = is_crowded || pause.bytes > WAITING_BYTES_MAX;
         pause.until = if is_full { Time(0) } else { pause.until.min(at.plus(wait_ms)) };

@@ -5,7 +5,7 @@ use crate::base::feature::Feature;
 use crate::base::id::Key;
 use crate::data::causality::Context;
 use crate::data::minting::{COUNTER_MAX, Minting};
-use crate::serve::{maps, redis};
+use crate::serve::kinds;
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Intent, Put};
 
@@ -25,28 +25,13 @@ pub fn check_key(limits: Limits, key: &Key) -> Result<(), Failure> {
 
 /// Fills in the defaults of `put`, and returns its context.
 pub(super) fn check_put(shared: &Shared, minting: &Minting, put: &mut Put) -> Result<Context, Failure> {
-    let limits = shared.settings.cluster.limits;
-    check_key(limits, &put.key)?;
-    if put.intent == Intent::Merge {
+    check_key(shared.settings.cluster.limits, &put.key)?;
+    kinds::check_put(shared, put)?;
+    if put.write.is_repair() {
         put.w = shared.quorum_of("w", put.w, shared.settings.cluster.write_quorum)?;
         return Ok(Context::default());
     }
-    let bytes = put.value.as_ref().map_or(0, |v| v.len() as u64);
-    let bytes_max = u64::from(limits.value_bytes_max);
-    if bytes > bytes_max && !put.key.has_items() {
-        return Err(Failure::TooLarge { what: "the value".to_owned(), bytes, bytes_max });
-    }
-    maps::check(shared, put)?;
-    redis::check(shared, put)?;
-    // A setting that comes with an upgrade must not stop all puts until the last node has it.
-    if put.is_timed && shared.member_without(Feature::LastWriteWins).is_some() {
-        put.is_timed = false;
-        put.intent = if put.intent == Intent::CreateOnly { Intent::CreateOnly } else { Intent::OverwriteAll };
-    }
     // A member of an earlier release could not read the forward.
-    if put.intent == Intent::Import && shared.member_without(Feature::Imports).is_some() {
-        put.intent = Intent::AddSibling;
-    }
     if !put.user.is_empty() && shared.member_without(Feature::UserQuotas).is_some() {
         put.user.clear();
     }
@@ -54,14 +39,14 @@ pub(super) fn check_put(shared: &Shared, minting: &Minting, put: &mut Put) -> Re
     put.r = shared.quorum_of("r", put.r, shared.settings.cluster.read_quorum)?;
     put.w = shared.quorum_of("w", put.w, shared.settings.cluster.write_quorum)?;
     if shared.leader().is_some() {
-        if matches!(put.intent, Intent::AddSibling | Intent::Import) {
+        if matches!(put.write.intent(), Some(Intent::AddSibling | Intent::Import)) {
             let why = "intent: with a leader, a key has one value, and no other can stand beside it; put with a context, or overwrite";
             return Err(Failure::InvalidArgument(why.to_owned()));
         }
         // The tokens of leaders are of another kind (`lead`).
         return Ok(Context::default());
     }
-    let context = shared.read_token(&put.key, |cluster| Context::from_token(&put.context, cluster, &put.key));
+    let context = shared.read_token(&put.key, |cluster| Context::from_token(put.write.context(), cluster, &put.key));
     let context = context.map_err(|e| Failure::BadContext(e.0.to_owned()))?;
     check_context(shared, minting, &context).map_err(|why| Failure::BadContext(why.to_owned()))?;
     Ok(context)
@@ -72,7 +57,7 @@ fn ttl_of(shared: &Shared, put: &Put) -> Result<u64, Failure> {
     let settings = &shared.settings;
     let of_bucket = || settings.buckets.get(&put.key.bucket_name())?.default_ttl_ms;
     let ttl_ms = put.ttl_ms.or_else(of_bucket).unwrap_or(settings.default_ttl_ms);
-    if ttl_ms == 0 || put.value.is_none() {
+    if ttl_ms == 0 || put.write.is_delete() {
         return Ok(0);
     }
     if ttl_ms > TTL_MS_MAX {

@@ -24,11 +24,12 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
+use crate::serve::kinds;
 use crate::serve::lead::{Task, What};
 use crate::serve::quorum::Quorum;
 use crate::serve::replica::replica;
 use crate::shared::Shared;
-use crate::shared::effect::{Event, Failure, Origin, Put, Reply};
+use crate::shared::effect::{Event, Failure, Origin, Put};
 use crate::shared::forwarded::{decode_forwarded_outcome, decode_forwarded_put, decode_get, encode_get, encode_put};
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
@@ -171,7 +172,10 @@ impl Node {
             return self.lead.put(&mut replica!(self, store), &mut self.forwards, origin, put, deadline);
         }
         let partition = self.shared.partition_of(&put.key);
-        if matches!(self.route(partition), Route::Here(_)) || put.key.is_redis() || planted(Bug::ForwardsTwice) {
+        if matches!(self.route(partition), Route::Here(_))
+            || put.key.kind().needs_owner()
+            || planted(Bug::ForwardsTwice)
+        {
             return self.route_put(store, origin, put, context, deadline);
         }
         // The sender has reached no primary, so this node stands in although it might reach one.
@@ -228,13 +232,7 @@ impl Node {
             }
             return self.lead.park(&mut self.shared, *task);
         }
-        let outcome = outcome.map(|reply| match reply {
-            // A leader of an older release takes a map for a key without a value. No map exists yet then.
-            Reply::Get { achieved, by, .. } if forward.key.is_map() => {
-                Reply::Map { entries: Vec::new(), achieved, was_applied: false, by }
-            }
-            reply => reply,
-        });
+        let outcome = outcome.map(|reply| kinds::correct_forwarded_reply(&forward.key, reply));
         self.shared.respond(forward.origin, Release::Now, outcome);
     }
 
@@ -248,7 +246,7 @@ impl Node {
         let Some(forward) = self.forwards.ops.get_mut(&op) else { return };
         let partition = forward.key.partition(self.shared.settings.cluster.partitions);
         let (needed, to, deadline) = (forward.needed, forward.to, forward.deadline);
-        let is_transaction = forward.key.is_redis() && forward.task.is_none();
+        let is_retriable = forward.key.kind().is_retriable() || forward.task.is_some();
         let is_alive = self.shared.peers.answered_at(to) > forward.sent;
         let probed = std::mem::replace(&mut forward.probed, (!is_alive).then_some(now));
         if is_alive {
@@ -264,7 +262,7 @@ impl Node {
             silent.into_iter().for_each(|owner| self.shared.peers.suspect(&mut self.shared.outbox, owner));
         }
         // Nobody may repeat a transaction, so its client is better off if it waits for a slow owner.
-        if !self.shared.peers.is_reachable(to) && !is_transaction {
+        if !self.shared.peers.is_reachable(to) && is_retriable {
             return self.fail_forward(op, lost(needed, false));
         }
         if !is_alive {

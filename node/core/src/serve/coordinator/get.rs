@@ -35,12 +35,12 @@ use crate::data::applied::{self, Evidence};
 use crate::data::causality::State;
 use crate::data::record::state_hash;
 use crate::node::Node;
+use crate::serve::kinds;
 use crate::serve::quorum::Quorum;
-use crate::serve::redis;
 use crate::serve::replica::replica;
 use crate::serve::watch::{self, Watches};
 use crate::shared::Shared;
-use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode};
+use crate::shared::effect::{Achieved, Coordinator, Event, Failure, Get, Origin, ReadMode};
 use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
@@ -111,13 +111,14 @@ impl FetchOp {
     }
 
     pub(crate) fn ordered_partition(&self) -> Option<PartitionId> {
-        matches!(&self.reader, Reader::Put(start) if redis::is_ordered(&start.put)).then_some(self.partition)
+        matches!(&self.reader, Reader::Put(start) if start.put.write.coordinator() == Coordinator::FirstOwner)
+            .then_some(self.partition)
     }
 
     /// Whether its answers lack one that it cannot do without. A put mints on this node's record. Fallbacks alone
     /// would call a Redis key missing, and RESP has no way to say that the answer is not strict.
     fn lacks_owner(&self, me: Incarnation) -> bool {
-        let lacks_any = self.key.is_redis() && self.shown.is_empty() && !planted(Bug::RedisReadWithoutOwner);
+        let lacks_any = self.key.kind().needs_owner() && self.shown.is_empty() && !planted(Bug::RedisReadWithoutOwner);
         lacks_any || (matches!(self.reader, Reader::Put(_)) && self.damage.owners.contains(&me))
     }
 
@@ -207,7 +208,7 @@ impl Node {
         get: Get,
     ) -> Result<(), StoreError> {
         let r = check_key(self.shared.settings.cluster.limits, &get.key)
-            .and_then(|()| redis::check_members(&self.shared, &get.key))
+            .and_then(|()| kinds::check_get(&self.shared, &get.key))
             .and_then(|()| self.shared.quorum_of("r", get.r, self.shared.settings.cluster.read_quorum));
         let r = match r {
             Ok(r) => r,

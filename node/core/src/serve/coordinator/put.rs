@@ -18,12 +18,13 @@
 //! - A put goes on after its reply until every replica has acknowledged it or was replaced. After
 //!   the deadline only a surplus hint can replace one.
 //! - The state of another region is merged, and the result is replicated like any other (`merge`).
-//! - The sibling cap counts all write events of the key, tombstones too. It refuses only puts that
-//!   cover none of them, and never an overwrite.
+//!
+//! Not here: the checks of quotas and space, and the change of the record (`save`).
 
 mod copies;
 mod merge;
 mod reads;
+mod save;
 
 use super::checks::check_put;
 use super::{Role, Route};
@@ -32,20 +33,16 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut, Earlier, Evidence};
-use crate::data::causality::{Actor, Context, Kind, State};
-use crate::data::redis::Outcome;
+use crate::data::causality::{Actor, Context, State};
 use crate::node::Node;
-use crate::serve::admission::Verdict;
-use crate::serve::maps;
-use crate::serve::maps::Written;
 use crate::serve::quorum::Quorum;
-use crate::serve::redis;
-use crate::serve::replica::{Cause, Local, applied_here, replica};
+use crate::serve::replica::{Local, applied_here, replica};
 use crate::shared::Shared;
-use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
+use crate::shared::effect::{Achieved, Coordinator, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::outbox::Release;
 pub(crate) use copies::PutOp;
 use reads::Reads;
+use save::{Saved, save};
 
 const BLIND_DELETE: &str = "context: it is empty, so this delete would leave the value that the key has; \
     send the context of a get, or INTENT_OVERWRITE_ALL to delete whatever is there";
@@ -65,27 +62,27 @@ pub(crate) struct PutStart {
     /// that have followed its retry.
     began_ms: u64,
     pub(crate) reads: Reads,
-    /// What has become of its transaction, once that has run.
-    outcome: Option<Outcome>,
+    /// The reply that its write has computed, if any.
+    reply: Option<Reply>,
 }
 
 impl PutStart {
     pub(super) fn new(shared: &Shared, origin: Origin, put: Put, context: Context, role: Role, deadline: Time) -> Self {
         let (began_ms, reads) = (shared.wall_ms(), Reads::default());
-        PutStart { origin, put, context, role, deadline, is_read_strict: true, began_ms, reads, outcome: None }
+        PutStart { origin, put, context, role, deadline, is_read_strict: true, began_ms, reads, reply: None }
     }
 
     /// Whether this is a delete that covers only its context, and has none.
     fn is_blind_delete(&self) -> bool {
-        self.put.value.is_none() && self.put.intent == Intent::WithContext && self.context.0.is_empty()
+        self.put.write.is_delete() && self.put.write.intent() == Some(Intent::WithContext) && self.context.0.is_empty()
     }
 
     /// The answer to a delete or a transaction that had nothing to do. It rests only on its coordinator, `me`.
-    fn reply_without_write(&self, me: Incarnation) -> Reply {
+    fn reply_without_write(&self, computed: Option<Reply>, me: Incarnation) -> Reply {
         let (primaries, is_strict) = (u32::from(self.role == Role::Primary), self.is_read_strict);
         let achieved = Achieved { primaries, fallbacks: 1 - primaries, is_strict, nodes: vec![me] };
-        match self.outcome.clone() {
-            Some(outcome) => Reply::Redis { outcome, achieved, by: None },
+        match computed {
+            Some(reply) => reply.with_achieved(achieved),
             None => Reply::Put { context: Default::default(), siblings: 0, achieved, was_applied: false, by: None },
         }
     }
@@ -123,9 +120,11 @@ impl Node {
         context: Context,
         deadline: Time,
     ) -> Result<(), StoreError> {
-        let route = match put.intent == Intent::Transaction {
-            true => self.handover.route(&mut self.shared, &self.admission, origin, &put),
-            false => self.route(self.shared.partition_of(&put.key)),
+        let route = match put.write.coordinator() {
+            Coordinator::AnyOwner | Coordinator::FirstOwner => {
+                self.handover.route(&mut self.shared, &self.admission, origin, &put)
+            }
+            Coordinator::AnyReplica => self.route(self.shared.partition_of(&put.key)),
         };
         match route {
             Route::Here(role) => {
@@ -143,9 +142,9 @@ impl Node {
 
     /// Reads R replicas first if the put needs to know what they hold. Otherwise mints at once.
     pub(crate) fn coordinate(&mut self, store: &mut dyn Store, mut start: PutStart) -> Result<(), StoreError> {
-        if start.put.intent == Intent::Merge {
+        if start.put.write.is_repair() {
             match merge::merge(&mut replica!(self, store), &start)? {
-                Ok(state) => self.replicate(store, start, &state, state.encode(), Some(Default::default()))?,
+                Ok((state, encoded)) => self.replicate(store, start, &state, encoded, Some(Default::default()))?,
                 Err(failure) => self.shared.respond(start.origin, Release::Now, Err(failure)),
             }
             return Ok(());
@@ -154,7 +153,7 @@ impl Node {
         // value could come back after it was covered.
         let is_known = self.minting.recent.contains(start.put.request);
         start.put.is_retry |= is_known;
-        let reads = start.put.is_retry || start.is_blind_delete() || start.put.replaces_what_it_finds();
+        let reads = start.put.is_retry || start.is_blind_delete() || start.put.write.replaces_what_it_finds();
         if reads && !(is_known && start.role == Role::Primary) {
             return self.fetch_for_put(store, start);
         }
@@ -169,7 +168,7 @@ impl Node {
         {
             return self.fetch_for_put(store, start);
         }
-        self.put_minted(store, start, &State::default(), local)
+        self.save_and_replicate(store, start, &State::default(), local)
     }
 
     /// Goes on after R replicas showed `seen`, and `evidence` of earlier attempts.
@@ -186,7 +185,7 @@ impl Node {
             evidence.puts.extend(self.known_attempts(store, &start.put, &local.record.state)?);
             evidence.puts.extend(applied::shown_in(seen, start.put.request));
         }
-        let (earlier, found) = (evidence.judge(start.put.value.as_ref()), [&local.record.state, seen]);
+        let (earlier, found) = (evidence.judge(start.put.write.bytes()), [&local.record.state, seen]);
         if matches!(earlier, Earlier::Nothing)
             && start.is_read_strict
             && start.reads.repeat(&self.shared, &start.put, found)
@@ -212,7 +211,7 @@ impl Node {
             Earlier::Nothing => match names_unknown_writers(&self.shared, &start.context, &[&local.record.state, seen])
             {
                 Some(why) => Failure::BadContext(why.to_owned()),
-                None => return self.put_minted(store, start, seen, local),
+                None => return self.save_and_replicate(store, start, seen, local),
             },
         };
         self.shared.respond(start.origin, Release::AfterSync, Err(failure));
@@ -257,12 +256,12 @@ impl Node {
         self.replicate(store, start, &state, encoded, Some(applied::encode(&attempts)))
     }
 
-    /// Mints the write and replicates it. `seen`: what R replicas showed, if they were read.
+    /// Writes the put here and sends its copies. `seen`: what R replicas showed, if they were read.
     /// `local`: what this node holds.
-    fn put_minted(
+    fn save_and_replicate(
         &mut self,
         store: &mut dyn Store,
-        mut start: PutStart,
+        start: PutStart,
         seen: &State,
         local: Local,
     ) -> Result<(), StoreError> {
@@ -271,95 +270,13 @@ impl Node {
             self.shared.respond(start.origin, Release::Now, Err(failure));
             return Ok(());
         }
-        if start.put.key.is_redis() {
-            return self.put_items(store, start, seen, local);
-        }
-        let (write, held) = ((&start.put, &start.context), &local.record.state);
-        let allowed = self.quotas.check(&self.shared, write, held, seen);
-        let verdict = allowed.and_then(|()| self.admission.check_write(&self.shared, write, held, seen));
-        if verdict != Ok(Verdict::Write) {
-            self.shared.respond(
-                start.origin,
-                Release::AfterSync,
-                verdict.map(|_| start.reply_without_write(self.shared.me())),
-            );
-            return Ok(());
-        }
-        let key = start.put.key.clone();
-        let wall_ms = self.shared.wall_ms();
-        let live = || local.record.state.live_count(wall_ms).max(seen.live_count(wall_ms)) as u32;
-        match start.put.intent {
-            Intent::Update | Intent::Transaction => return self.put_items(store, start, seen, local),
-            Intent::WithContext | Intent::Merge => {}
-            Intent::AddSibling | Intent::Import => start.context = Context::default(),
-            Intent::CreateOnly if live() > 0 => {
-                let failure = Failure::AlreadyExists { siblings: live() };
-                self.shared.respond(start.origin, Release::AfterSync, Err(failure));
-                return Ok(());
+        let provisional_clock = self.reaping.provisional_clock(&self.shared, &start.put.key);
+        let answer = match save(&mut replica!(self, store), &start, local, seen, provisional_clock)? {
+            Ok(Saved { copy: Some((state, encoded)), reply }) => {
+                return self.replicate(store, PutStart { reply, ..start }, &state, encoded, None);
             }
-            Intent::CreateOnly | Intent::OverwriteAll => start.context = seen.context(),
-        }
-        // What has arrived here since the read goes too, or the concurrent puts of a busy key would fill the cap.
-        let found = [seen, &local.record.state];
-        if start.put.is_timed && !planted(Bug::PutDoesNotRead) {
-            found.iter().for_each(|state| start.context.join(&state.context()));
-        }
-        // Values that nobody sees any more must not fill the cap.
-        start.context.join(&local.record.state.expired(wall_ms));
-        // At the cap, an overwrite takes this record as its newest read, and so is never refused.
-        if start.put.intent == Intent::OverwriteAll && check_siblings(&self.shared, &start, held).is_err() {
-            start.context.join(&held.context());
-        }
-        if let Err(failure) = check_siblings(&self.shared, &start, held) {
-            self.shared.respond(start.origin, Release::AfterSync, Err(failure));
-            return Ok(());
-        }
-        let mut payload = start.put.payload(self.shared.wall_ms());
-        if start.put.is_timed {
-            let replaced = found.into_iter().flat_map(State::dots).filter(|(dot, _)| start.context.covers(*dot));
-            payload.kind =
-                Kind::Timed(self.shared.hybrid_clock(start.began_ms).after(replaced.map(|(_, payload)| payload)));
-        }
-        if start.role == Role::Primary {
-            let local = replica!(self, store).merge_data(&key, local, seen)?;
-            let (state, encoded) =
-                replica!(self, store).because(Cause::Client).mint_data(&key, local, &start.context, payload);
-            return self.replicate(store, start, &state, encoded.state, None);
-        }
-        let mut record = local.record;
-        let before = record.state.payloads();
-        record.state.merge(seen);
-        self.minting.mint_as_fallback(&key, &mut record, &start.context, payload);
-        let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
-        self.covered.remember(store, &key, before, &record.state);
-        let encoded = record.state.encode();
-        self.replicate(store, start, &record.state, encoded, None)
-    }
-
-    /// Writes the update of a map or the transaction of a Redis key, and replicates it. The arguments are those of
-    /// [`Node::put_minted`].
-    fn put_items(
-        &mut self,
-        store: &mut dyn Store,
-        start: PutStart,
-        seen: &State,
-        local: Local,
-    ) -> Result<(), StoreError> {
-        let (put, role) = (&start.put, start.role);
-        let clocks = (self.reaping.provisional_clock(&self.shared, &put.key), start.began_ms);
-        let local = maps::merge_read(&mut replica!(self, store), &put.key, role, local, seen)?;
-        let written = match put.intent {
-            Intent::Transaction => redis::write(replica!(self, store).because(Cause::Client), put, local),
-            _ => maps::write(replica!(self, store).because(Cause::Client), put, role, local, clocks),
-        };
-        let answer = match written {
-            Ok(Written { copy: Some((state, encoded)), outcome }) => {
-                return self.replicate(store, PutStart { outcome, ..start }, &state, encoded, None);
-            }
-            Ok(Written { copy: None, outcome }) => {
-                Ok(PutStart { outcome, ..start.clone() }.reply_without_write(self.shared.me()))
-            }
-            Err(failure) => Err(if put.is_retry { failure.with_unknown_outcome() } else { failure }),
+            Ok(Saved { copy: None, reply }) => Ok(start.reply_without_write(reply, self.shared.me())),
+            Err(failure) => Err(failure),
         };
         self.shared.respond(start.origin, Release::AfterSync, answer);
         Ok(())
@@ -379,15 +296,6 @@ fn names_unknown_writers(shared: &Shared, context: &Context, known: &[&State]) -
     let writers = known.iter().map(|state| state.writer_count()).max().unwrap_or(0);
     (more > 0 && writers + more > shared.settings.writers_max && !planted(Bug::UnknownWritersPileUp))
         .then_some("it names writes that no replica knows, and the key has too many past writers already")
-}
-
-/// The cap counts tombstones and repeated writes too, because they are stored and sent as well. A put that covers
-/// at least one of them does not let the state grow.
-fn check_siblings(shared: &Shared, start: &PutStart, state: &State) -> Result<(), Failure> {
-    let (limits, siblings) = (shared.settings.cluster.limits, state.dots().count() as u32);
-    let siblings_max = if start.put.intent == Intent::Import { limits.for_imports() } else { limits }.siblings_max;
-    let fits = siblings < siblings_max || state.dots().any(|(dot, _)| start.context.covers(dot));
-    if fits { Ok(()) } else { Err(Failure::TooManySiblings { siblings, siblings_max }) }
 }
 
 fn unsent(put: &Put) -> Failure {

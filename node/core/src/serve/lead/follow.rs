@@ -70,9 +70,11 @@ impl Lead {
         put: Put,
         deadline: Time,
     ) -> Result<(), StoreError> {
-        let expected = match put.context.is_empty() {
+        let expected = match put.write.context().is_empty() {
             true => Ok(Expected::Anything),
-            false => version::from_token(&put.context, replica.shared.cluster_id(), &put.key).map(Expected::Value),
+            false => {
+                version::from_token(put.write.context(), replica.shared.cluster_id(), &put.key).map(Expected::Value)
+            }
         };
         match expected {
             Ok(expected) => {

@@ -29,7 +29,7 @@ impl Lead {
         let term = replica.shared.leader().map_or(0, |leader| leader.term);
         let are_dedup_records_left =
             self.term_since.until(replica.shared.now()) < replica.shared.settings.dedup_retention_ms;
-        !matches!((put.intent, expected), (Intent::WithContext, Expected::Value(Some(_))))
+        !matches!((put.write.intent(), expected), (Some(Intent::WithContext), Expected::Value(Some(_))))
             && are_dedup_records_left
             && state.writers().any(|(writer, _)| !replica.minting.is_of(writer, term))
             && !planted(Bug::LeaderTrustsItsDedupRecords)
@@ -48,7 +48,9 @@ pub(super) fn is_outdated(
     expected: Expected,
     local: &Local,
 ) -> Result<bool, StoreError> {
-    let (Intent::WithContext, Expected::Value(Some(value))) = (put.intent, expected) else { return Ok(false) };
+    let (Some(Intent::WithContext), Expected::Value(Some(value))) = (put.write.intent(), expected) else {
+        return Ok(false);
+    };
     let is_voted = shared.leader().is_some_and(|leader| !leader.is_unsafe);
     Ok(is_voted && covered.find_in(store, &put.key, &local.record.state, value)?.is_some())
 }

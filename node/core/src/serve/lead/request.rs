@@ -42,7 +42,7 @@ impl What {
 
     /// Whether it does more than read, delete or remove.
     pub(super) fn adds_bytes(&self) -> bool {
-        matches!(self, What::Put(put, _) if put.bytes_added().is_some())
+        matches!(self, What::Put(put, _) if put.write.bytes_added().is_some())
     }
 
     /// The id of the put.
@@ -55,6 +55,6 @@ impl What {
 
     /// The id of the put, if it writes a value and no tombstone.
     pub(super) fn value(&self) -> Option<RequestId> {
-        self.request().filter(|_| matches!(self, What::Put(put, _) if put.value.is_some()))
+        self.request().filter(|_| matches!(self, What::Put(put, _) if !put.write.is_delete()))
     }
 }

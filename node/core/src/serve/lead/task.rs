@@ -29,7 +29,6 @@ use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut, Earlier, Evidence};
 use crate::data::causality::{Payload, State};
 use crate::data::record::state_hash;
-use crate::data::redis::Outcome;
 use crate::data::winner::winner;
 use crate::serve::replica::{Replica, applied_here};
 use crate::shared::Shared;
@@ -53,8 +52,8 @@ enum Answer {
     Written {
         was_applied: bool,
     },
-    /// What has become of its transaction.
-    Ran(Outcome),
+    /// The reply that its write has computed.
+    Computed(Reply),
     Refused(Failure),
     /// Nothing yet: its put replaces the winner next.
     GoOn,
@@ -128,7 +127,7 @@ impl Lead {
             && !self.may_follow_its_retry(replica, put, *expected, &local.record.state)
             && refusal(put, *expected, &local.record.state).is_none()
         {
-            return self.write_new(replica, task, local);
+            return self.save(replica, task, local);
         }
         let request = task.what.request();
         let evidence = Evidence {
@@ -335,8 +334,8 @@ impl Lead {
         let outcome = match answer {
             // A value that had not expired at the decision has no tombstone, so it is still shown.
             Answer::Shown { wall_ms } => Ok(answer::shown(&task.key, state, wall_ms, cluster, achieved)),
-            Answer::Written { was_applied } => Ok(answer::written(&task, state, was_applied, cluster, achieved)),
-            Answer::Ran(outcome) => Ok(Reply::Redis { outcome, achieved, by: None }),
+            Answer::Written { was_applied } => Ok(answer::written(replica.shared, &task, state, was_applied, achieved)),
+            Answer::Computed(reply) => Ok(reply.with_achieved(achieved)),
             Answer::Refused(failure) => Err(failure),
             Answer::Expire(tombstone) => {
                 let Some((task, local)) = self.load_or_park(replica, task)? else { return Ok(()) };
@@ -347,7 +346,7 @@ impl Lead {
             Answer::Again => return self.begin_task(replica, task),
             Answer::GoOn => {
                 let Some((task, local)) = self.load_or_park(replica, task)? else { return Ok(()) };
-                return self.write_new(replica, task, local);
+                return self.save(replica, task, local);
             }
         };
         replica.shared.respond(task.origin, Release::Now, outcome);
@@ -402,5 +401,5 @@ fn judge(evidence: &mut Evidence, put: &Put, state: &State) -> Earlier {
     }
     let shown = winner(state).filter(|(_, payload)| payload.request == put.request);
     evidence.puts.extend(shown.map(|(dot, payload)| AppliedPut::new(dot, payload)));
-    evidence.judge(put.value.as_ref())
+    evidence.judge(put.write.bytes())
 }

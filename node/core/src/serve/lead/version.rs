@@ -60,9 +60,9 @@ fn value_of(state: &State) -> Option<RequestId> {
 /// Why `put` must not be written over `state`, if so.
 pub(super) fn refusal(put: &Put, expected: Expected, state: &State) -> Option<Failure> {
     let value = value_of(state);
-    match (put.intent, expected) {
-        (Intent::CreateOnly, _) => value.map(|_| Failure::AlreadyExists { siblings: 1 }),
-        (Intent::WithContext, Expected::Value(expected)) if !planted(Bug::ContextNotCompared) => {
+    match (put.write.intent(), expected) {
+        (Some(Intent::CreateOnly), _) => value.map(|_| Failure::AlreadyExists { siblings: 1 }),
+        (Some(Intent::WithContext), Expected::Value(expected)) if !planted(Bug::ContextNotCompared) => {
             (expected != value).then_some(Failure::Conflict)
         }
         _ => None,

@@ -172,7 +172,7 @@ impl<'a> Replica<'a> {
     /// Cancels the provisional increments of a map that are resolved, and returns whether there were
     /// any. The caller stores the state.
     pub(crate) fn settle(&mut self, key: &Key, state: &mut State) -> Result<bool, StoreError> {
-        let count = if key.is_map() { self.covered.settle(self.store, key, state)? } else { 0 };
+        let count = if key.kind().has_provisionals() { self.covered.settle(self.store, key, state)? } else { 0 };
         if count > 0 {
             self.shared.outbox.observe(Event::ProvisionalsSettled(count));
         }
@@ -271,7 +271,7 @@ pub(crate) fn applied_here(
     request: RequestId,
 ) -> Result<Vec<AppliedPut>, StoreError> {
     let mut found = covered.find_in(store, key, state, request)?;
-    if found.is_none() && key.is_map() && shared.leader().is_none() {
+    if found.is_none() && key.kind().has_provisionals() && shared.leader().is_none() {
         found = covered.find_in(store, key, state, request.inverted())?;
     }
     let shown = applied::shown_in(state, request).filter(|_| shared.leader().is_none());

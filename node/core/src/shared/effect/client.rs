@@ -2,19 +2,19 @@
 
 use bytes::Bytes;
 
+use super::Put;
 use crate::base::buckets::{Buckets, Conflicts};
-use crate::base::id::{Incarnation, Key, RegionId, RequestId};
-use crate::base::planted::{Bug, planted};
-use crate::data::causality::{Kind, Payload};
-use crate::data::map::{Entry, Update};
-use crate::data::redis::{Outcome, Transaction};
+use crate::base::id::{Incarnation, Key};
+use crate::data::causality::Payload;
+use crate::data::map::Entry;
+use crate::data::redis::Outcome;
 
 /// A client request. A quorum or timeout of 0 means the cluster's default.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
     /// Reads the values of a key, or a map.
     Get(Get),
-    /// Writes one value, tombstone or update.
+    /// Writes a key.
     Put(Put),
 }
 
@@ -38,11 +38,7 @@ impl Request {
         *r = bucket.read_quorum.filter(|_| *r == 0).unwrap_or(*r);
         if let Request::Put(put) = self {
             put.w = bucket.write_quorum.filter(|_| put.w == 0).unwrap_or(put.w);
-            // A put that asks for a sibling gets one. So an import can restore siblings, and replaces nothing.
-            let may_replace = put.value.is_some()
-                && !matches!(put.intent, Intent::AddSibling | Intent::Import)
-                && !put.key.has_items();
-            put.is_timed = bucket.conflicts == Conflicts::LastWriteWins && may_replace;
+            put.write.set_last_write_wins(bucket.conflicts == Conflicts::LastWriteWins);
         }
     }
 
@@ -88,136 +84,6 @@ pub struct Get {
     pub r: u32,
     /// Remaining time in milliseconds.
     pub timeout_ms: u32,
-}
-
-/// What a put does with what is already there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Intent {
-    /// Replaces what the context covers.
-    WithContext,
-    /// Replaces nothing.
-    AddSibling,
-    /// Refused if a live value is seen. Replaces tombstones only. This is no consensus: two such
-    /// puts may both succeed.
-    CreateOnly,
-    /// Replaces all that R replicas show.
-    OverwriteAll,
-    /// Changes a map, after it has read R replicas. The value of the put is an encoded [`Update`].
-    Update,
-    /// Adds a sibling, also beyond their limit, as a merge may have done before the export.
-    Import,
-    /// Runs commands on a Redis key, after it has read R replicas. The value of the put is an encoded [`Transaction`].
-    Transaction,
-    /// Merges a state of another region, and writes nothing new. The value of the put is that state, and its context
-    /// names the region. No client can ask for this.
-    Merge,
-}
-
-/// A write.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Put {
-    /// The key.
-    pub key: Key,
-    /// The value; `None` writes a tombstone.
-    pub value: Option<Bytes>,
-    /// How long the value lives, in milliseconds. `None` is the default, and 0 is for ever.
-    pub ttl_ms: Option<u64>,
-    /// The context token of an earlier answer; empty if the client has none.
-    pub context: Bytes,
-    /// What happens to the values that are there already.
-    pub intent: Intent,
-    /// The identity of this put, the same in all its retries.
-    pub request: RequestId,
-    /// Whether the same request was sent before and its outcome is unknown.
-    pub is_retry: bool,
-    /// Whether the last write wins. Core sets this by the bucket.
-    pub is_timed: bool,
-    /// The name of the user who sends it, if that user has a quota or this is a transaction. Otherwise it is empty.
-    pub user: Bytes,
-    /// Replicas to read, for the intents that read.
-    pub r: u32,
-    /// Replicas that must have the write on disk before the client gets its answer.
-    pub w: u32,
-    /// Remaining time in milliseconds.
-    pub timeout_ms: u32,
-}
-
-impl Put {
-    /// The put that runs `transaction` on the Redis key `key`, with the quorums of its bucket.
-    pub fn of_transaction(key: Key, transaction: &Transaction, request: RequestId) -> Put {
-        Put {
-            key,
-            value: Some(transaction.encode()),
-            // Limiters set their window only where they find no time to live, so there is no default.
-            ttl_ms: Some(0),
-            context: Bytes::new(),
-            intent: Intent::Transaction,
-            request,
-            is_retry: false,
-            is_timed: false,
-            user: Bytes::new(),
-            r: 0,
-            w: 0,
-            timeout_ms: 0,
-        }
-    }
-
-    /// The put that merges the encoded `state` which the region `from` has sent.
-    pub(crate) fn of_merge(key: Key, state: Bytes, from: RegionId, w: u32) -> Put {
-        Put {
-            key,
-            value: Some(state),
-            ttl_ms: Some(0),
-            context: Bytes::copy_from_slice(&from.0.to_be_bytes()),
-            intent: Intent::Merge,
-            request: RequestId::default(),
-            is_retry: false,
-            is_timed: false,
-            user: Bytes::new(),
-            r: 0,
-            w,
-            timeout_ms: 0,
-        }
-    }
-
-    /// The region whose state it merges, if it does.
-    pub(crate) fn merged_from(&self) -> Option<RegionId> {
-        let id = self.context.first_chunk().filter(|_| self.intent == Intent::Merge)?;
-        Some(RegionId(u64::from_be_bytes(*id)))
-    }
-
-    /// The same transaction at the first owner, where no increment or condition can miss it.
-    pub fn at_first_owner(self) -> Put {
-        Put { value: self.value.map(Transaction::order), ..self }
-    }
-
-    /// Whether it reads R replicas in order to replace what they show.
-    pub(crate) fn replaces_what_it_finds(&self) -> bool {
-        matches!(self.intent, Intent::CreateOnly | Intent::OverwriteAll | Intent::Update | Intent::Transaction)
-            || (self.is_timed && !planted(Bug::PutDoesNotRead))
-    }
-
-    /// How many bytes it adds; `None` if it only deletes or removes, or if only its merge can tell.
-    pub(crate) fn bytes_added(&self) -> Option<usize> {
-        let value = self.value.as_ref().filter(|_| self.intent != Intent::Merge)?;
-        let only_removes = match self.intent {
-            Intent::Update => Update::only_removes(value),
-            Intent::Transaction => Transaction::only_removes(value),
-            _ => false,
-        };
-        (!only_removes).then_some(value.len())
-    }
-
-    /// When a checked put expires if it is written at `wall_ms`.
-    pub(crate) fn expires_ms(&self, wall_ms: u64) -> Option<u64> {
-        self.ttl_ms.filter(|ttl_ms| *ttl_ms > 0).map(|ttl_ms| wall_ms.saturating_add(ttl_ms))
-    }
-
-    /// What a checked put writes if it is minted at `wall_ms`.
-    pub(crate) fn payload(&self, wall_ms: u64) -> Payload {
-        let expires_ms = self.expires_ms(wall_ms);
-        Payload { request: self.request, value: self.value.clone(), expires_ms, kind: Kind::Plain }
-    }
 }
 
 /// The distinct nodes that had taken part when the answer was decided.
@@ -301,13 +167,14 @@ pub enum Reply {
 }
 
 impl Reply {
-    /// How many nodes took part, for the coordinator to fill in.
-    pub(crate) fn achieved_mut(&mut self) -> &mut Achieved {
+    /// The same reply, in which these nodes took part.
+    pub(crate) fn with_achieved(mut self, nodes: Achieved) -> Reply {
         let (Reply::Get { achieved, .. }
         | Reply::Put { achieved, .. }
         | Reply::Map { achieved, .. }
-        | Reply::Redis { achieved, .. }) = self;
-        achieved
+        | Reply::Redis { achieved, .. }) = &mut self;
+        *achieved = nodes;
+        self
     }
 
     /// How many nodes took part.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use driftkv_core::causality::{Actor, Context, Dot, Payload, State};
-use driftkv_core::effect::{Achieved, Intent, Put};
+use driftkv_core::effect::{Achieved, Put, Write};
 use driftkv_core::id::RequestId;
 use driftkv_core::map::{Edit, Update};
 use driftkv_core::time::Time;
@@ -51,10 +51,10 @@ pub enum Act {
 /// What a request asks for, by the place of each name in [`NAMES`]. A plain put may do nothing to a map.
 pub fn acts_of(put: &Put) -> Vec<(usize, Act)> {
     if !put.key.is_map() {
-        return vec![(0, put.value.clone().map_or(Act::Remove, Act::Put))];
+        return vec![(0, put.write.bytes().cloned().map_or(Act::Remove, Act::Put))];
     }
-    let Some(update) = put.value.clone().filter(|_| put.intent == Intent::Update) else { return Vec::new() };
-    let Update::Changes(changes) = Update::decode(update).expect("clients send whole updates") else {
+    let Write::Update(update) = &put.write else { return Vec::new() };
+    let Update::Changes(changes) = update.decode().expect("clients send whole updates") else {
         return (0..NAMES.len()).map(|name| (name, Act::Remove)).collect();
     };
     let act = |edit| match edit {

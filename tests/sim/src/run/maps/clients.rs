@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use driftkv_core::effect::{Get, Intent, Put, ReadMode, Request};
+use driftkv_core::effect::{Get, Intent, Put, ReadMode, Request, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::map::{Change, Edit, Update};
 use driftkv_core::time::Time;
@@ -44,13 +44,10 @@ impl Writer {
         self.writes += 1;
         Put {
             key: key.clone(),
-            value: Some(format!("v{}", self.writes).into()),
+            write: Write::value(Some(format!("v{}", self.writes).into())),
             ttl_ms: None,
-            context: Bytes::new(),
-            intent: Intent::WithContext,
             request: RequestId(u128::from(self.writes) << 64 | 0x5eed),
             is_retry: false,
-            is_timed: false,
             user: Bytes::new(),
             r: 0,
             w: 0,
@@ -65,14 +62,14 @@ impl Writer {
             let adds = self.adds.entry((key.clone(), *name)).or_default();
             let edit = match wish {
                 Wish::Add if *adds < ADDS_MAX => Edit::Add(amount(*name, std::mem::replace(adds, *adds + 1))),
-                Wish::Add | Wish::Put => Edit::Put(put.value.clone().unwrap_or_default()),
+                Wish::Add | Wish::Put => Edit::Put(put.write.bytes().cloned().unwrap_or_default()),
                 Wish::Remove => Edit::Remove,
             };
             Change { name: NAMES[*name].into(), edit }
         };
         let update =
             if wishes.is_empty() { Update::Clear } else { Update::Changes(wishes.iter().map(change).collect()) };
-        Put { value: Some(update.encode()), intent: Intent::Update, ..put }
+        Put { write: Write::update(&update), ..put }
     }
 }
 
@@ -255,7 +252,11 @@ impl Clients {
 
     fn plain(&mut self, world: &mut World, key: &Key) -> Put {
         let put = self.writer.put(key);
-        if chance(world, self.mix.removes) { Put { value: None, intent: Intent::OverwriteAll, ..put } } else { put }
+        if chance(world, self.mix.removes) {
+            Put { write: Write::value(None), ..put }.with_intent(Intent::OverwriteAll)
+        } else {
+            put
+        }
     }
 
     fn update(&mut self, world: &mut World, key: &Key) -> Put {

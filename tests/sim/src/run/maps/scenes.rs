@@ -3,7 +3,7 @@
 //! Source: docs/design.md, Maps.
 
 use driftkv_core::causality::Kind;
-use driftkv_core::effect::{Intent, Put, Reply};
+use driftkv_core::effect::{Intent, Put, Reply, Write};
 use driftkv_core::feature::Feature;
 use driftkv_core::layout::{Duty, Edit, Order};
 use driftkv_core::map::{self, Content};
@@ -126,8 +126,7 @@ fn a_slow_clock_replaces_the_winner(stage: &mut Stage) {
     [2, 1, 0].into_iter().zip(&puts).for_each(|(node, put)| drop(stage.send(node, put)));
     stage.heal();
     let read = stage.read(0, &stage.plain.clone());
-    let wins =
-        matches!(read, Some(Ok(Reply::Get { siblings, .. })) if siblings.iter().map(|p| &p.value).eq([&puts[2].value]));
+    let wins = matches!(read, Some(Ok(Reply::Get { siblings, .. })) if siblings.iter().map(|p| p.value.as_ref()).eq([puts[2].write.bytes()]));
     stage.expect(Invariant::LastWriteWins, wins, "the successor of the winner wins");
 }
 
@@ -144,13 +143,13 @@ fn a_member_is_one_release_behind(stage: &mut Stage) {
     let is_refused = matches!(stage.send(0, &update), Some(Err(_)));
     stage.expect(Invariant::EveryMemberReadsIt, is_refused, "an update is refused");
     // A round needs the stamps of all members, and the run ends only when the key is reaped.
-    let delete = Put { value: None, intent: Intent::OverwriteAll, ..stage.put() };
+    let delete = Put { write: Write::value(None), ..stage.put() }.with_intent(Intent::OverwriteAll);
     stage.send(0, &delete);
 }
 
 fn a_plain_put_names_a_map(stage: &mut Stage) {
     stage.change(0, Wish::Add);
-    let put = Put { key: stage.map.clone(), intent: Intent::OverwriteAll, ..stage.put() };
+    let put = Put { key: stage.map.clone(), ..stage.put() }.with_intent(Intent::OverwriteAll);
     stage.send(1, &put);
 }
 

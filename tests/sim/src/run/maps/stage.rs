@@ -3,7 +3,7 @@
 
 use driftkv_core::causality::State;
 use driftkv_core::config::{ClusterConfig, Mode};
-use driftkv_core::effect::{Failure, Get, Put, ReadMode, Reply, Request};
+use driftkv_core::effect::{Failure, Get, Put, ReadMode, Reply, Request, Write};
 use driftkv_core::id::Key;
 use driftkv_core::map::{self, Change, Content, Edit, Update};
 
@@ -102,7 +102,7 @@ impl Stage {
     pub fn edit(&mut self, edits: impl IntoIterator<Item = (usize, Edit)>) -> Put {
         self.world.judge.values = None;
         let changes = edits.into_iter().map(|(name, edit)| Change { name: format!("name{name:03}").into(), edit });
-        Put { value: Some(Update::Changes(changes.collect()).encode()), r: 0, w: 0, ..self.update(&[]) }
+        Put { write: Write::update(&Update::Changes(changes.collect())), r: 0, w: 0, ..self.update(&[]) }
     }
 
     /// Sends a write, which must succeed.

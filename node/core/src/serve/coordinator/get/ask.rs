@@ -32,7 +32,7 @@ impl Node {
             }
             // These two always read, so it must be cheap. A retry looks for its first attempt everywhere.
             Reader::Put(start) => {
-                (start.put.is_timed || op.key.has_items()) && !start.put.is_retry && start.role == Role::Primary
+                (start.put.write.is_timed() || op.key.has_items()) && !start.put.is_retry && start.role == Role::Primary
             }
         };
         may_miss_some

@@ -5,17 +5,14 @@ use bytes::Bytes;
 use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::State;
-use crate::data::{map, redis};
+use crate::serve::kinds;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Reply};
 
 pub(super) fn shown(shared: &Shared, key: &Key, fold: &State, achieved: Achieved) -> Reply {
     let wall_ms = shared.wall_ms();
-    if key.is_map() {
-        return Reply::Map { entries: map::entries(fold, wall_ms), achieved, was_applied: false, by: None };
-    }
-    if key.is_redis() {
-        return Reply::Redis { outcome: redis::Outcome::Read(redis::read(fold, false, wall_ms)), achieved, by: None };
+    if let Some(reply) = kinds::reply_to_get(key, fold, false, wall_ms) {
+        return reply.with_achieved(achieved);
     }
     let mut siblings = fold.live(wall_ms);
     let hides = || shared.settings.buckets.get(key.bucket()).is_some_and(|b| b.conflicts != Default::default());

@@ -12,17 +12,14 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::State;
-use crate::data::map;
 use crate::data::record::state_hash;
-use crate::data::redis::Outcome;
 use crate::node::Node;
 use crate::serve::coordinator::{Role, Waiting, last_hopes};
-use crate::serve::maps;
+use crate::serve::kinds;
 use crate::serve::quorum::Quorum;
-use crate::serve::redis;
 use crate::serve::replica::replica;
 use crate::shared::Shared;
-use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
+use crate::shared::effect::{Achieved, Coordinator, Event, Failure, Origin, Put, Reply};
 use crate::shared::message::{Message, Purpose, Refusal, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
@@ -39,7 +36,7 @@ pub(crate) struct PutOp {
     quorum: Quorum,
     pub(crate) waiting: Waiting,
     fallbacks: VecDeque<Incarnation>,
-    /// The owners of a Redis key that could not be reached when the copies were sent.
+    /// The owners that could not be reached when the copies were sent, if no client may repeat this put.
     skipped: Vec<Incarnation>,
     is_local_pending: bool,
     /// The owner whose copy this node holds, if it is not an owner itself.
@@ -87,7 +84,7 @@ impl Node {
         encoded: Bytes,
         applied: Option<Bytes>,
     ) -> Result<(), StoreError> {
-        let PutStart { origin, put, role, deadline, is_read_strict, outcome, .. } = start;
+        let PutStart { origin, put, role, deadline, is_read_strict, reply, .. } = start;
         let was_applied = applied.is_some();
         let partition = self.shared.partition_of(&put.key);
         let op = PutOp {
@@ -102,14 +99,14 @@ impl Node {
             is_local_pending: true,
             stands_for: None,
             has_replied: false,
-            is_ordered: redis::is_ordered(&put),
+            is_ordered: put.write.coordinator() == Coordinator::FirstOwner,
             has_met_damage: false,
             deadline,
             // Nobody knows what the earlier attempt of a retry had read.
             has_found_all: !self.shared.is_sloppy()
-                || !put.replaces_what_it_finds()
+                || !put.write.replaces_what_it_finds()
                 || (is_read_strict && !was_applied),
-            reply: outcome.map_or_else(|| reply_to(&self.shared, &put, state, was_applied), redis::reply),
+            reply: reply.unwrap_or_else(|| reply_to(&self.shared, &put, state, was_applied)),
             applied: applied.unwrap_or_default(),
             gate: None,
             state: encoded,
@@ -141,7 +138,7 @@ impl Node {
                 missing.push(primary);
             }
         }
-        op.skipped = if op.key.is_redis() { missing.clone() } else { Vec::new() };
+        op.skipped = if op.key.kind().is_retriable() { Vec::new() } else { missing.clone() };
         if role == Role::Fallback {
             let target = if missing.is_empty() { primaries.first().copied() } else { Some(missing.remove(0)) };
             let Some(target) = target else { return Ok(()) };
@@ -350,11 +347,9 @@ impl Node {
         let Some(op) = self.puts.get(&id) else { return };
         if !op.has_replied {
             if op.quorum.is_reached() && self.shared.is_synced(op.gate) {
-                let mut reply = op.reply.clone();
-                let achieved = reply.achieved_mut();
-                *achieved = op.quorum.achieved();
+                let mut achieved = op.quorum.achieved();
                 achieved.is_strict &= op.has_found_all;
-                self.reply_to_put(id, Ok(reply));
+                self.reply_to_put(id, Ok(op.reply.clone().with_achieved(achieved)));
             } else if op.is_over() && !op.quorum.is_reached() {
                 let failure = op.quorum.failure(false, true).blaming_damage(op.has_met_damage);
                 self.reply_to_put(id, Err(failure));
@@ -412,26 +407,15 @@ fn copy_of(shared: &Shared, op: &PutOp, id: u64, hint_for: Option<Incarnation>) 
 
 /// Only a fresh write may leave before it is synced here.
 fn release_of(put: &Put, state: &State, was_applied: bool) -> Release {
-    // A crash would otherwise lose the dedup record of an increment that lives on in a later sum.
-    let counts = put.key.is_map() && map::has_counters(state) && !planted(Bug::CountLeavesBeforeSync);
-    let is_unchanged = put.key.is_redis() && !state.dots().any(|(_, payload)| payload.request == put.request);
-    if was_applied || counts || is_unchanged { Release::AfterSync } else { Release::Now }
+    if !was_applied && kinds::may_send_unsynced(put, state) { Release::Now } else { Release::AfterSync }
 }
 
 /// What the client of `put` is told of `state`.
 fn reply_to(shared: &Shared, put: &Put, state: &State, was_applied: bool) -> Reply {
-    let (achieved, wall_ms) = (Achieved::default(), shared.wall_ms());
-    if put.intent == Intent::Transaction {
-        return redis::reply(Outcome::AppliedBefore);
+    if let Some(reply) = kinds::reply_to_put(shared, put, state, was_applied) {
+        return reply;
     }
-    if put.intent == Intent::Merge {
-        return Reply::Put { context: Bytes::new(), siblings: 0, achieved, was_applied, by: None };
-    }
-    if put.intent == Intent::Update {
-        let entries = maps::update_of(put).map(|update| map::counts(state, wall_ms, &update)).unwrap_or_default();
-        return Reply::Map { entries, achieved, was_applied, by: None };
-    }
-    let live = state.live(wall_ms);
+    let (achieved, live) = (Achieved::default(), state.live(shared.wall_ms()));
     let is_alone = live.iter().all(|p| p.request == put.request);
     let context = if is_alone { state.context().to_token(shared.cluster_id(), &put.key) } else { Bytes::new() };
     Reply::Put { context, siblings: live.len() as u32, achieved, was_applied, by: None }

@@ -7,36 +7,34 @@
 
 use bytes::Bytes;
 
+use super::save::save;
 use super::{PutStart, unsent};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::StoreError;
 use crate::data::causality::State;
+use crate::data::map::ProvisionalClock;
 use crate::data::record::state_hash;
 use crate::serve::coordinator::Role;
 use crate::serve::coordinator::checks::check_context;
 use crate::serve::replica::{Cause, Replica};
-use crate::shared::effect::{Failure, Put};
+use crate::shared::effect::{Failure, Put, Write};
 use crate::shared::message::Purpose;
 
-/// Stores the foreign state in `start`, and returns what is to be replicated.
-pub(super) fn merge(replica: &mut Replica, start: &PutStart) -> Result<Result<State, Failure>, StoreError> {
-    let (put, encoded) = (&start.put, start.put.value.clone().unwrap_or_default());
-    let (Some(from), Role::Primary) = (put.merged_from(), start.role) else { return Ok(Err(unsent(put))) };
+/// Stores the foreign state in `start`, and returns the state to replicate with its encoding.
+pub(super) fn merge(replica: &mut Replica, start: &PutStart) -> Result<Result<(State, Bytes), Failure>, StoreError> {
+    let put = &start.put;
+    let (Write::Merge { state: encoded, from }, Role::Primary) = (&put.write, start.role) else {
+        return Ok(Err(unsent(put)));
+    };
     let incoming = match checked(replica, encoded.clone()) {
         Ok(incoming) => incoming,
         Err(why) => return Ok(Err(Failure::InvalidArgument(format!("a state is refused: {why}")))),
     };
-    replica.cause = Cause::Region { from, hash: state_hash(&encoded) };
+    replica.cause = Cause::Region { from: *from, hash: state_hash(encoded) };
     let Ok(local) = replica.load_for(&put.key, &incoming)? else { return Ok(Err(unsent(put).blaming_damage(true))) };
-    if !replica.admission.takes_repair(&put.key, &incoming, &local.record.state) {
-        let index = replica.admission.index.status();
-        let node = || "a node of that region".to_owned();
-        let is_index = index.bytes >= index.bytes_max;
-        let full = Failure::DiskFull { bytes_free: 0, bytes_reserved: 0 };
-        return Ok(Err(if is_index { Failure::IndexFull { node: node(), bytes_max: index.bytes_max } } else { full }));
-    }
-    let merged = replica.merge_data(&put.key, local, &incoming)?.record.state;
-    Ok(Ok(if planted(Bug::ForeignStateAsHint) { incoming } else { merged }))
+    let saved = save(replica, start, local, &incoming, ProvisionalClock::default())?;
+    let merged = saved.and_then(|saved| saved.copy.ok_or_else(|| unsent(put)));
+    Ok(merged.map(|merged| if planted(Bug::ForeignStateAsHint) { (incoming, encoded.clone()) } else { merged }))
 }
 
 fn checked(replica: &Replica, encoded: Bytes) -> Result<State, &'static str> {
@@ -47,5 +45,8 @@ fn checked(replica: &Replica, encoded: Bytes) -> Result<State, &'static str> {
 
 /// Why the other owners should keep `state`. If it is just what another region has sent, they do not send it back.
 pub(super) fn purpose(put: &Put, state: &Bytes) -> Purpose {
-    put.merged_from().filter(|_| put.value.as_ref() == Some(state)).map_or(Purpose::Put, Purpose::Merge)
+    match &put.write {
+        Write::Merge { state: sent, from } if sent == state => Purpose::Merge(*from),
+        _ => Purpose::Put,
+    }
 }

@@ -4,15 +4,12 @@
 //! that write and nothing of the retry. A read that begins after this node has learnt of the write does find the retry.
 //! Invariant: a put reads at most three times, so that the puts of a busy key end.
 
-use std::collections::BTreeSet;
-
 use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
-use crate::data::causality::{Context, Payload, State};
-use crate::data::map::{Edit, Update};
-use crate::serve::maps;
+use crate::data::causality::{Context, State};
+use crate::serve::kinds;
 use crate::shared::Shared;
-use crate::shared::effect::{Intent, Put};
+use crate::shared::effect::Put;
 
 /// The reads of one put.
 #[derive(Clone, Debug, Default)]
@@ -37,7 +34,7 @@ impl Reads {
         let may_repeat = self.repeats == 0 || (self.repeats == 1 && is_slow);
         let unseen = found.into_iter().flat_map(State::dots).filter(|(dot, _)| !self.known.covers(*dot));
         if !may_repeat
-            || !replaces_any(put, unseen.map(|(_, payload)| payload))
+            || !kinds::replaces_any(&put.write, unseen.map(|(_, payload)| payload))
             || planted(Bug::NewValuesReplacedUnread)
         {
             return false;
@@ -46,17 +43,4 @@ impl Reads {
         self.repeats += 1;
         true
     }
-}
-
-/// Whether `put` would replace one of these values or items. An increment replaces nothing, and a transaction has no retry.
-fn replaces_any<'a>(put: &Put, payloads: impl Iterator<Item = &'a Payload>) -> bool {
-    let mut payloads = payloads.peekable();
-    if !put.replaces_what_it_finds() || put.key.is_redis() || payloads.peek().is_none() {
-        return false;
-    }
-    let update = (put.intent == Intent::Update).then(|| maps::update_of(put));
-    let Some(Ok(Update::Changes(changes))) = update else { return true };
-    let replacing = changes.iter().filter(|change| !matches!(change.edit, Edit::Add(_)));
-    let names: BTreeSet<_> = replacing.map(|change| &change.name).collect();
-    payloads.filter_map(Payload::item).any(|item| names.contains(&item.name))
 }

@@ -151,7 +151,7 @@ pub(super) fn unanswered(shared: &Shared, op: &Op) -> Failure {
     let failure = match &op.phase {
         Phase::Reading { replies, .. } => too_late(shared, replies.len(), false),
         Phase::Writing { holders, answer, .. } => {
-            too_late(shared, holders.len(), matches!(answer, Answer::Written { .. } | Answer::Ran(_)))
+            too_late(shared, holders.len(), matches!(answer, Answer::Written { .. } | Answer::Computed(_)))
         }
     };
     failure.blaming_damage(op.count_damaged() > 0)

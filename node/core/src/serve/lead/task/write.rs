@@ -11,18 +11,16 @@ use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::StoreError;
 use crate::data::applied::{self, AppliedPut};
-use crate::data::causality::{Payload, State};
+use crate::data::causality::{Context, Payload, State};
 use crate::data::winner::{term_of, winner};
-use crate::serve::admission::Verdict;
+use crate::serve::admission::{Basis, Verdict};
+use crate::serve::kinds::{self, Computed};
 use crate::serve::lead::unvoted::outdo;
 use crate::serve::lead::{Lead, Task, What};
-use crate::serve::maps;
-use crate::serve::redis;
 use crate::serve::replica::{Local, Replica};
 use crate::shared::Shared;
-use crate::shared::effect::Intent;
+use crate::shared::effect::{Failure, Put};
 use crate::shared::operation::Owner;
-use crate::shared::outbox::Release;
 
 impl Lead {
     /// Has a majority hold the winner before anything rests on it.
@@ -52,54 +50,23 @@ impl Lead {
         Ok(())
     }
 
-    pub(super) fn write_new(&mut self, replica: &mut Replica, task: Task, local: Local) -> Result<(), StoreError> {
+    /// Has a put of any kind computed, checks quotas and space, and saves the result. One that changes nothing is
+    /// answered like a read, because a majority holds the winner.
+    pub(super) fn save(&mut self, replica: &mut Replica, task: Task, local: Local) -> Result<(), StoreError> {
         let What::Put(put, _) = &task.what else { return Ok(()) };
-        if put.intent == Intent::Transaction {
-            return self.run_transaction(replica, task, local);
-        }
-        let nothing = State::default();
-        let (write, held) = ((&**put, &nothing.context()), &local.record.state);
-        let allowed = replica.quotas.check(replica.shared, write, held, &nothing);
-        let verdict = allowed.and_then(|()| replica.admission.check_write(replica.shared, write, held, &nothing));
-        if verdict == Ok(Verdict::Skip) {
-            return self.finish_task(
-                replica,
-                task,
-                &nothing,
-                vec![replica.shared.me()],
-                Answer::Written { was_applied: false },
-            );
-        }
-        let payload = verdict.and_then(|_| match put.intent {
-            Intent::Update => maps::led_payload(replica, put, &local.record.state),
-            _ => Ok(put.payload(replica.shared.wall_ms())),
-        });
-        match payload {
-            Ok(payload) => self.replace_winner(replica, task, local, payload, Answer::Written { was_applied: false }),
+        let (change, answer) = match compute_admitted(replica, put, &local.record.state) {
+            Ok(Computed { change, reply, .. }) => {
+                (change, reply.map_or(Answer::Written { was_applied: false }, Answer::Computed))
+            }
             Err(failure) => {
-                replica.shared.respond(
-                    task.origin,
-                    Release::Now,
-                    Err(if put.is_retry { failure.with_unknown_outcome() } else { failure }),
-                );
-                return self.next_task(replica, &task.key);
+                (None, Answer::Refused(if put.is_retry { failure.with_unknown_outcome() } else { failure }))
             }
-        }
-        Ok(())
-    }
-
-    /// A transaction that changes nothing is answered like a read, because a majority holds the winner.
-    fn run_transaction(&mut self, replica: &mut Replica, task: Task, local: Local) -> Result<(), StoreError> {
-        let What::Put(put, _) = &task.what else { return Ok(()) };
-        let answer = match redis::lead(replica, put, &local.record.state) {
-            Ok((Some(payload), outcome)) => {
-                self.replace_winner(replica, task, local, payload, Answer::Ran(outcome));
-                return Ok(());
-            }
-            Ok((None, outcome)) => Answer::Ran(outcome),
-            Err(failure) => Answer::Refused(if put.is_retry { failure.with_unknown_outcome() } else { failure }),
         };
-        self.finish_task(replica, task, &local.record.state, vec![replica.shared.me()], answer)
+        let Some(payload) = change else {
+            return self.finish_task(replica, task, &local.record.state, vec![replica.shared.me()], answer);
+        };
+        self.replace_winner(replica, task, local, payload, answer);
+        Ok(())
     }
 
     /// Replaces the winner, which a majority must hold in this term.
@@ -115,7 +82,7 @@ impl Lead {
         let covered = Vec::from_iter(winner(&local.record.state).map(|(dot, payload)| AppliedPut::new(dot, payload)));
         replica.covered.keep_newest(replica.store, &task.key, &covered);
         let (state, encoded) = mint_in_term(replica, &task.key, local, payload);
-        let is_new = matches!(answer, Answer::Written { .. } | Answer::Ran(_));
+        let is_new = matches!(answer, Answer::Written { .. } | Answer::Computed(_));
         self.write(replica.shared, task, (state, encoded), applied::encode(&covered), answer, is_new);
     }
 
@@ -155,6 +122,16 @@ impl Lead {
         self.know(task.key.clone());
         self.finish_task(replica, task, &state, holders.into_iter().collect(), answer)
     }
+}
+
+/// What `put` writes over the winner of `held`, if its cost is admitted.
+fn compute_admitted(replica: &mut Replica, put: &Put, held: &State) -> Result<Computed<Payload>, Failure> {
+    let basis = Basis { context: &Context::default(), held, seen: &State::default() };
+    if kinds::cost_of_request(replica, put, basis).admit(replica, put, basis)? == Verdict::Skip {
+        return Ok(Computed::of(None));
+    }
+    let computed = kinds::compute_at_leader(replica, put, held)?;
+    computed.cost.admit(replica, put, basis).map(|_| computed)
 }
 
 /// Writes `payload` as the newest event of this term, over everything that is known.

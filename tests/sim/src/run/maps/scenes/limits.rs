@@ -1,7 +1,7 @@
 //! Scripts in which maps meet limits, imports and restores.
 //! Source: docs/values.md, docs/transfer.md and docs/backup.md.
 
-use driftkv_core::effect::{Intent, Put};
+use driftkv_core::effect::{Intent, Put, Write};
 use driftkv_core::map::{Content, Edit};
 
 use super::{Invariant, REAP_AFTER_MS, Stage, Wish, cut_off};
@@ -76,7 +76,7 @@ pub fn full_disks_get_a_new_leader(stage: &mut Stage) {
     (0..3).for_each(|node| stage.world.leave_space(node, 0));
     stage.world.lead(1);
     stage.wait(500);
-    let delete = Put { value: None, intent: Intent::OverwriteAll, ..stage.put() };
+    let delete = Put { write: Write::value(None), ..stage.put() }.with_intent(Intent::OverwriteAll);
     [delete, stage.update(&[(0, Wish::Remove)])].iter().for_each(|put| stage.write(1, put));
     (0..3).for_each(|node| stage.world.leave_space(node, u64::MAX));
 }
@@ -97,7 +97,7 @@ pub fn only_the_leader_has_space_for_a_put(stage: &mut Stage) {
     }
     let is_read = matches!(stage.read(0, &stage.plain.clone()), Some(Ok(_)));
     stage.expect(Invariant::EveryRequestEnds, is_read, "the key can be read");
-    let delete = Put { value: None, intent: Intent::OverwriteAll, ..stage.put() };
+    let delete = Put { write: Write::value(None), ..stage.put() }.with_intent(Intent::OverwriteAll);
     [delete, stage.update(&[(0, Wish::Remove)])].iter().for_each(|put| stage.write(0, put));
     (1..3).for_each(|node| stage.world.leave_space(node, u64::MAX));
 }

@@ -1,7 +1,7 @@
 //! Scripts for the order of writes: first attempts that come late, and the times by which the last write wins.
 //! Source: docs/guarantees.md, Writes, and docs/values.md.
 
-use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply};
+use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply, Write};
 use driftkv_core::map::Edit;
 use driftkv_core::message::Message;
 
@@ -9,7 +9,7 @@ use super::{Invariant, Stage, Wish, cut_off, is_state};
 
 /// The late node has missed the retry, and the others have restarted since.
 pub fn a_first_attempt_follows_a_cut_and_restarts(stage: &mut Stage) {
-    let delete = Put { value: None, intent: Intent::OverwriteAll, ..stage.put() };
+    let delete = Put { write: Write::value(None), ..stage.put() }.with_intent(Intent::OverwriteAll);
     let late = [stage.put(), delete, stage.update(&[(0, Wish::Put)]), stage.update(&[(0, Wish::Remove)])].map(strict);
     let later = [stage.put(), stage.update(&[(0, Wish::Put)])].map(strict);
     cut_off(stage, 0);
@@ -26,7 +26,7 @@ pub fn a_first_attempt_follows_a_cut_and_restarts(stage: &mut Stage) {
 
 /// The new leader has missed the retry, and has written the key itself since.
 pub fn a_first_attempt_reaches_the_next_leader(stage: &mut Stage) {
-    let [late, later @ ..] = [(); 5].map(|()| Put { intent: Intent::OverwriteAll, ..stage.put() });
+    let [late, later @ ..] = [(); 5].map(|()| stage.put().with_intent(Intent::OverwriteAll));
     stage.world.lead(0);
     stage.wait(500);
     cut_off(stage, 2);
@@ -125,7 +125,6 @@ fn strict(put: Put) -> Put {
 
 fn expect_value(stage: &mut Stage, invariant: Invariant, newest: &Put) {
     let read = stage.read(1, &newest.key);
-    let shows =
-        matches!(read, Some(Ok(Reply::Get { siblings, .. })) if siblings.iter().map(|p| &p.value).eq([&newest.value]));
+    let shows = matches!(read, Some(Ok(Reply::Get { siblings, .. })) if siblings.iter().map(|p| p.value.as_ref()).eq([newest.write.bytes()]));
     stage.expect(invariant, shows, "the newest write shows");
 }

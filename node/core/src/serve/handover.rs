@@ -17,7 +17,7 @@ use crate::base::time::Time;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::coordinator::{Role, Route};
 use crate::shared::Shared;
-use crate::shared::effect::{Origin, Put};
+use crate::shared::effect::{Coordinator, Origin, Put};
 use crate::shared::message::{Handover as Note, Message};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
@@ -58,7 +58,7 @@ impl Handover {
     pub(crate) fn route(&mut self, shared: &mut Shared, admission: &DiskAdmission, origin: Origin, put: &Put) -> Route {
         let (partition, me) = (shared.partition_of(&put.key), shared.me());
         let is_owner = shared.is_primary(partition, me);
-        if !super::is_ordered(put) || planted(Bug::AnyOwnerIncrements) {
+        if put.write.coordinator() != Coordinator::FirstOwner || planted(Bug::AnyOwnerIncrements) {
             let others = self.owners(shared, partition);
             let other = others.min_by_key(|owner| admission.is_full_at(*owner, shared.now()));
             return if is_owner { Route::Here(Role::Primary) } else { other.map_or(Route::Nowhere, Route::Forward) };

@@ -1,0 +1,110 @@
+//! The transactions and reads of Redis keys. See `docs/design.md`, Redis keys.
+//!
+//! A transaction is a put that reads first, as an update of a map does. It differs in three ways:
+//! - Only an owner runs it. A fallback would call the key missing, and acknowledge a delete that deletes nothing.
+//! - If its replies depend on what it finds, only the first owner runs it (`serve/handover`).
+//! - It may change nothing, so quotas and disks judge only what it turns out to add.
+//!
+//! Not here: the types of Redis, and what commands do to a state (`data/redis`).
+
+use super::map::author;
+use super::{Change, Computed};
+use crate::base::feature::Feature;
+use crate::base::planted::{Bug, planted};
+use crate::data::applied::value_hash;
+use crate::data::causality::{Actor, Payload, State};
+use crate::data::map::{ProvisionalClock, whole as whole_map};
+use crate::data::record::Record;
+use crate::data::redis::{Context, EncodedTransaction, Outcome, Ran, Transaction, read, whole};
+use crate::serve::cost::{Cost, SpaceFor};
+use crate::serve::quotas::Growth;
+use crate::serve::replica::Replica;
+use crate::shared::Shared;
+use crate::shared::effect::{Achieved, Failure, Put, Reply};
+
+/// Refuses to serve Redis keys while a member could not read them.
+pub(super) fn check_members(shared: &Shared) -> Result<(), Failure> {
+    let Some(old) = shared.member_without(Feature::Redis) else { return Ok(()) };
+    Err(Failure::InvalidArgument(format!("{old} runs a release without Redis keys; upgrade all nodes first")))
+}
+
+/// Runs a transaction on this owner's record, into which its read was merged.
+pub(super) fn compute(
+    replica: &mut Replica,
+    put: &Put,
+    transaction: &EncodedTransaction,
+    record: &Record,
+) -> Result<Computed<Change>, Failure> {
+    let (transaction, before) = (decode(transaction)?, &record.state);
+    if transaction.watched.is_some_and(|version| version != read(before, false, replica.shared.wall_ms()).version) {
+        return Ok(aborted());
+    }
+    let actor = replica.minting.actor_for(&put.key, record, false);
+    let Computed { change, cost, reply } = run(replica, put, &transaction, before, actor)?;
+    Ok(Computed { change: change.map(|state| Change::Items { state, actor, events: Vec::new() }), cost, reply })
+}
+
+/// Runs a transaction on the winner of `held`.
+pub(super) fn compute_at_leader(
+    replica: &Replica,
+    put: &Put,
+    transaction: &EncodedTransaction,
+    held: &State,
+) -> Result<Computed<Payload>, Failure> {
+    let transaction = decode(transaction)?;
+    let is_changed =
+        transaction.watched.is_some_and(|version| version != whole::version(held, replica.shared.wall_ms()));
+    if is_changed && !planted(Bug::WatchedKeyIgnored) {
+        // The first attempt of a retry may be what has changed the key.
+        return if put.is_retry { Err(Failure::Conflict) } else { Ok(aborted()) };
+    }
+    let before = whole_map::inner(held);
+    let Computed { mut change, mut cost, reply } = run(replica, put, &transaction, &before, whole_map::LEADER)?;
+    // A retry is written even if it changes nothing. Otherwise its first attempt could arrive later, and run as well.
+    if change.is_none() && put.is_retry && !planted(Bug::UnchangedRetryIsNotWritten) {
+        (change, cost) = (Some(before), Cost::of_space(SpaceFor::Write));
+    }
+    let change = change.map(|state| whole::wrap(&state, put.request, value_hash(put.write.bytes())));
+    Ok(Computed { change, cost, reply })
+}
+
+/// The reply to a transaction that an earlier attempt has applied.
+pub(super) fn reply_to_retry() -> Reply {
+    reply(Outcome::AppliedBefore)
+}
+
+pub(super) fn reply_to_get(state: &State, is_leader_mode: bool, wall_ms: u64) -> Reply {
+    reply(Outcome::Read(read(state, is_leader_mode, wall_ms)))
+}
+
+fn decode(transaction: &EncodedTransaction) -> Result<Transaction, Failure> {
+    transaction.decode().map_err(|malformed| Failure::InvalidArgument(format!("transaction: {}", malformed.0)))
+}
+
+/// Runs it on the items in `before`.
+fn run(
+    replica: &Replica,
+    put: &Put,
+    transaction: &Transaction,
+    before: &State,
+    actor: Actor,
+) -> Result<Computed<State>, Failure> {
+    let shared = &*replica.shared;
+    let author = author(shared, put, actor, ProvisionalClock::default(), shared.wall_ms());
+    let limits = shared.settings.cluster.limits;
+    let context = Context { key: put.key.key(), user: &put.user, limits, interpreter: shared.settings.interpreter };
+    let Ran { replies, state, has_grown } = transaction.write(before, author, context)?;
+    let grown = state.as_ref().filter(|_| has_grown);
+    let growth = grown.and_then(|after| replica.quotas.measure(put, || Growth::of_items(before, after)));
+    let cost = Cost { growth, space: state.is_some().then_some(SpaceFor::Write) };
+    Ok(Computed { change: state, cost, reply: Some(reply(Outcome::Ran(replies))) })
+}
+
+fn aborted<T>() -> Computed<T> {
+    Computed { reply: Some(reply(Outcome::Aborted)), ..Computed::of(None) }
+}
+
+/// The reply with this outcome, before it is known who took part.
+fn reply(outcome: Outcome) -> Reply {
+    Reply::Redis { outcome, achieved: Achieved::default(), by: None }
+}
