@@ -11,6 +11,7 @@
 //! - `http` calls the HTTP API.
 //! - `resp` calls the Redis API.
 //! - `dashboard` calls the server of a dashboard.
+//! - `relay` is a network that can be slow, silent or cut.
 //! - `proxy` plants bugs in front of honest nodes.
 //! - `processors` keeps the load away from the nodes' processors.
 //! - `small_disk` gives a test a file system that it may fill up.
@@ -37,6 +38,7 @@ pub mod processors;
 pub mod proxy;
 pub mod reaping;
 pub mod regions;
+pub mod relay;
 pub mod resp;
 pub mod segments;
 pub mod skip;

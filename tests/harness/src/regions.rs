@@ -1,23 +1,30 @@
 //! Links two clusters as the regions `eu` and `us`. Each is reached through a load balancer, which counts what crosses
 //! and can be cut. `trials` are the stories that tests tell briefly and benchmarks at length.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use driftkv_proto::v1::{EditLayoutRequest, Region, RegionDeclaration, RegionStatus, SharedBucket};
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, SOON, Shape, eventually, within};
+use crate::relay::{Action, Event, Flow, Relay};
 
-mod balancer;
 pub mod trials;
-use balancer::Balancer;
-pub use balancer::PRIVATE;
+
+/// The name of a bucket that no test shares. The link notices it in clear text.
+pub const PRIVATE: &str = "private";
 
 /// The names of the two regions.
 pub const NAMES: [&str; 2] = ["eu", "us"];
 
 /// The way between two regions.
 pub struct Link {
-    /// The ones before `eu` and before `us`.
-    balancers: [Balancer; 2],
+    relay: Relay,
+    /// The addresses of `eu` and of `us`.
+    addresses: [SocketAddr; 2],
+    has_leaked: Arc<AtomicBool>,
 }
 
 /// Starts two clusters of this shape, and links them.
@@ -36,9 +43,9 @@ impl Link {
 
     /// Does the same for several buckets.
     pub async fn declare_all(clusters: [&Cluster; 2], buckets: &[&str]) -> Link {
-        let link = Link { balancers: [Balancer::start(clusters[0]).await, Balancer::start(clusters[1]).await] };
+        let link = Link::before(clusters);
         for (own, other) in [(0, 1), (1, 0)] {
-            let (name, address) = (NAMES[other].to_owned(), link.balancers[other].address.to_string());
+            let (name, address) = (NAMES[other].to_owned(), link.addresses[other].to_string());
             let shared = |bucket: &&str| SharedBucket {
                 name: (*bucket).to_owned(),
                 regions: vec![name.clone()],
@@ -55,24 +62,44 @@ impl Link {
         link
     }
 
+    fn before(clusters: [&Cluster; 2]) -> Link {
+        let has_leaked = Arc::<AtomicBool>::default();
+        let noticed = Arc::clone(&has_leaked);
+        let relay = Relay::with_filter(move |event| {
+            if let Event::Request(bytes) | Event::Answer(bytes) = event {
+                noticed.fetch_or(String::from_utf8_lossy(bytes).contains(PRIVATE), Relaxed);
+            }
+            Action::Pass
+        });
+        let link = Link { addresses: clusters.map(|cluster| relay.route(cluster.nodes[0].client)), relay, has_leaked };
+        link.balance(clusters);
+        link
+    }
+
     /// Breaks all connections and refuses new ones, or ends that.
     pub fn set_cut(&self, is_cut: bool) {
-        self.balancers.iter().for_each(|balancer| balancer.set_cut(is_cut));
+        self.relay.set_flow(if is_cut { Flow::Cut } else { Flow::Open });
     }
 
     /// Tells the balancers of nodes that have been added.
     pub fn follow(&self, clusters: &[Cluster; 2]) {
-        self.balancers.iter().zip(clusters).for_each(|(balancer, cluster)| balancer.follow(cluster));
+        self.balance(clusters.each_ref());
+    }
+
+    fn balance(&self, clusters: [&Cluster; 2]) {
+        for (address, cluster) in self.addresses.into_iter().zip(clusters) {
+            self.relay.balance(address, cluster.nodes.iter().map(|node| node.client).collect());
+        }
     }
 
     /// All bytes that have crossed in either direction.
     pub fn bytes(&self) -> u64 {
-        self.balancers.iter().map(Balancer::bytes).sum()
+        self.relay.bytes()
     }
 
     /// Whether [`PRIVATE`] has crossed.
     pub fn has_leaked(&self) -> bool {
-        self.balancers.iter().any(Balancer::has_leaked)
+        self.has_leaked.load(Relaxed)
     }
 }
 

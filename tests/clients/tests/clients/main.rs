@@ -5,9 +5,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod checks;
+mod front;
 mod judged;
 mod loads;
-mod relay;
 mod routing;
 mod scenario;
 mod stage;

@@ -9,12 +9,13 @@ use driftkv_client::v1::{Intent, ReadMode};
 use driftkv_client::{GetOptions, PutOptions};
 use driftkv_harness::cluster::{SOON, eventually};
 use driftkv_harness::drivers::{Driver, Hosts, Program};
+use driftkv_harness::relay::Speed;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::checks::{self, Sent};
+use crate::front::{self, Front};
 use crate::loads;
-use crate::relay::{self, Front, Network};
 use crate::stage::{BUCKET, Setting, Stage};
 use crate::tap::Spoil;
 
@@ -149,7 +150,7 @@ impl Scenario {
 
     pub async fn run(&self, program: &Program, mode: Mode) {
         let hosts = if self.cluster.relay == Some(Front::Name) {
-            let Some(hosts) = Hosts::new(relay::NAME, &relay::ADDRESSES) else { return };
+            let Some(hosts) = Hosts::new(front::NAME, &front::ADDRESSES) else { return };
             Some(hosts)
         } else {
             None
@@ -182,7 +183,7 @@ impl Scenario {
             }
             Act::Unready => stage.taps.script().is_unready = true,
             Act::Network { connect_ms, bytes_per_second } => {
-                stage.relay().set(Network { connect_time: Duration::from_millis(connect_ms), bytes_per_second });
+                stage.relay().set_speed(Speed { connect_time: Duration::from_millis(connect_ms), bytes_per_second });
             }
             Act::Silence => stage.relay().silence(),
             Act::Haste { key } => checks::haste(stage, driver, &key).await,

@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use driftkv_client::v1::{ApplyFaultsRequest, ClearFaultsRequest};
 use driftkv_harness::cluster::keyring::{self, Keyring};
 use driftkv_harness::cluster::{Cluster, Shape, eventually};
+use driftkv_harness::relay::Relay;
 use driftkv_operator::spec::{SecurityMode, SecuritySpec, UserSpec};
 use driftkv_proto::security::folder::{CA, Files, HOST, PORT, TOKEN};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::relay::{Front, Relay};
+use crate::front::Front;
 use crate::scenario::Mode;
 use crate::tap::{Role, Taps};
 
@@ -54,13 +55,13 @@ impl Stage {
         let (mut request, mut taps) = (cluster.bootstrap_request().await, Taps::default());
         let mut addresses = Vec::from_iter(cluster.nodes.iter().map(|node| node.client.to_string()));
         let has_decoys = setting.own_addresses != Role::Honest;
-        let relay = setting.relay.map(Relay::new);
+        let relay = setting.relay.map(Front::relay);
         if !setting.closed && !setting.is_direct {
             let role = if setting.without_ring { Role::WithoutRing } else { Role::Honest };
             for (address, member) in addresses.iter_mut().zip(&mut request.members) {
                 *address = taps.add(address, role).await;
-                if let Some(relay) = &relay {
-                    *address = relay.add(address).await;
+                if let Some((front, relay)) = setting.relay.zip(relay.as_ref()) {
+                    *address = front.route(relay, address);
                 }
                 member.client_address.clone_from(address);
             }

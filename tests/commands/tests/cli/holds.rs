@@ -1,12 +1,12 @@
 //! Tests what `backup hold` and `chaos apply` leave behind if they fail or are interrupted.
 
-use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::io::{self, Write};
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 
 use driftkv_harness::command::{Up, advised, manifest, signal, wait_for};
+use driftkv_harness::relay::{Action, Event, Relay};
 use rustix::process::Signal;
 
 /// Whether the node whose first port is `port` shows a hold.
@@ -20,34 +20,20 @@ fn holds(port: u16) -> bool {
 
 /// A way to the admin port of a node. While the node holds, its answers are lost. If the way `breaks`, it then
 /// also takes no new connections.
-fn lossy_way(port: u16, breaks: Arc<AtomicBool>) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let carry = move |mut client: TcpStream| {
-        let mut node = TcpStream::connect(("127.0.0.1", port + 2))?;
-        let (mut from, mut to) = (client.try_clone()?, node.try_clone()?);
-        thread::spawn(move || io::copy(&mut from, &mut to).and_then(|_| to.shutdown(Shutdown::Both)));
-        let mut bytes = [0; 4096];
-        while let count @ 1.. = node.read(&mut bytes)? {
-            if !holds(port) {
-                client.write_all(&bytes[..count])?;
-            }
-        }
-        io::Result::Ok(())
-    };
-    thread::spawn(move || {
-        for client in listener.incoming().flatten().filter(|_| !(breaks.load(Ordering::SeqCst) && holds(port))) {
-            thread::spawn(move || carry(client));
-        }
-    });
-    address
+fn lossy_way(port: u16, breaks: Arc<AtomicBool>) -> Relay {
+    Relay::with_filter(move |event| match event {
+        Event::Connect(_) if breaks.load(Ordering::SeqCst) && holds(port) => Action::Close,
+        Event::Answer(_) if holds(port) => Action::Lose,
+        _ => Action::Pass,
+    })
 }
 
 #[test]
 fn a_hold_or_a_fault_that_fails_is_taken_back_or_names_the_command_that_ends_it() {
     let up = Up::start(&manifest(3, ""));
     let (ports, breaks) = ([0, 10, 20].map(|offset| up.base_port + offset), Arc::new(AtomicBool::new(false)));
-    let admin = format!("{},127.0.0.1:{}", lossy_way(ports[2], Arc::clone(&breaks)), ports[0] + 2);
+    let way = lossy_way(ports[2], Arc::clone(&breaks));
+    let admin = format!("{},127.0.0.1:{}", way.route(([127, 0, 0, 1], ports[2] + 2).into()), ports[0] + 2);
     let hold = ["backup", "hold", "--for", "12h", "--admin", &admin];
     up.interrupted(&hold, || holds(ports[2])).ended(1).reports(&["interrupted", "Nothing of this hold is left"]);
     assert_eq!(ports.map(holds), [false; 3]);

@@ -14,7 +14,7 @@
 //! - `fields` has fields refused or dropped, `advice` follows messages, and `helm` waits with Helm.
 //! - `sleep` and `classes` put a cluster to sleep, and move it to another StorageClass.
 //! - `security` closes clusters, changes their keys and opens them again.
-//! - `succession` runs operators as processes that take turns, with `link` and `audit`.
+//! - `succession` runs operators as processes that take turns, with `audit`.
 //! - `trials` runs the operator with one fault at one call, and `whole` runs it with its watches.
 //! - `site` is the place of a trial, `share` chooses the calls, and `wire` makes the fault happen.
 //! - `nodes` and `machines` play the nodes and the machines.
@@ -39,7 +39,6 @@ mod driver;
 mod fields;
 mod helm;
 mod kept;
-mod link;
 mod machines;
 mod members;
 mod nodes;

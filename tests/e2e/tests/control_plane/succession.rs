@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use driftkv_harness::binaries::program;
 use driftkv_harness::cluster::free_address;
+use driftkv_harness::relay::{Flow, Relay};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
@@ -18,7 +19,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use crate::audit;
-use crate::link::Link;
 use crate::plane::{OPERATORS, Plane};
 
 const NAMESPACE: &str = "succession";
@@ -63,7 +63,7 @@ struct Stage<'a> {
 struct Operator {
     name: &'static str,
     child: Child,
-    link: Link,
+    link: Relay,
 }
 
 impl Stage<'_> {
@@ -77,8 +77,8 @@ impl Stage<'_> {
 
     /// Starts another operator.
     fn operator(&self, name: &'static str) -> Operator {
-        let link = Link::to(self.plane.address());
-        let kubeconfig = self.plane.kubeconfig_of(name, link.address());
+        let link = Relay::default();
+        let kubeconfig = self.plane.kubeconfig_of(name, link.route(self.plane.address()));
         let log = std::fs::File::create(self.plane.log_of(name)).expect("a log");
         let child = Command::new(program("driftkv-operator"))
             .args(["--namespace", NAMESPACE, "--lease-namespace", NAMESPACE, "--lease-name", LEASE, "--identity", name])
@@ -198,7 +198,7 @@ impl Stage<'_> {
     /// start.
     async fn cut_off(&self, mut old: Operator, next: &Operator) -> Duration {
         let at = SystemTime::now();
-        old.link.cut();
+        old.link.set_flow(Flow::Frozen);
         self.create("unseen").await;
         let code = old.ended(self).await;
         let ended = SystemTime::now();

@@ -9,7 +9,6 @@ mod half_open;
 mod half_sent;
 mod idle;
 mod one_way;
-mod proxy;
 mod resting;
 mod silent;
 mod slow;

@@ -1,11 +1,9 @@
 //! Follows `docs/regions-lost.md`. The commands are read from that page.
 
-use std::io::{self, Read};
-use std::net::{TcpListener, TcpStream};
-use std::time::Duration;
 use std::{fs, thread};
 
 use driftkv_harness::command::{Outcome, Up, copy, driftkv, free_base_port, wait_for};
+use driftkv_harness::relay::{Relay, Speed};
 
 use super::{address, at, cluster, cluster_id, cut, get, linked, put, restart_with, say, sharing};
 use super::{wait_for_region, wait_until};
@@ -188,30 +186,12 @@ fn a_region_drains_while_a_third_one_writes() {
     assert_eq!(get(&eu, "ada").as_deref(), Some("tea"));
 }
 
-/// Relays the connections to `to` at 80 kB a second. Returns its address.
-fn slow_link(to: String) -> String {
-    let listener = TcpListener::bind(("127.0.0.1", free_base_port())).unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let relay = |mut from: TcpStream, mut to: TcpStream| {
-        while io::copy(&mut (&mut from).take(1_600), &mut to).is_ok_and(|bytes| bytes > 0) {
-            thread::sleep(Duration::from_millis(20));
-        }
-    };
-    thread::spawn(move || {
-        for caller in listener.incoming().map_while(Result::ok) {
-            let Ok(node) = TcpStream::connect(&to) else { return };
-            let back = (node.try_clone().unwrap(), caller.try_clone().unwrap());
-            thread::spawn(move || relay(caller, node));
-            thread::spawn(move || relay(back.0, back.1));
-        }
-    });
-    address
-}
-
 #[test]
 fn a_region_that_cannot_be_called_is_not_lost_while_its_one_call_is_on_its_way() {
     let (eu, us) = linked(1);
-    say(&us, &format!("region add eu {}", slow_link(address(&eu)))).ended(0);
+    let slow = Relay::default();
+    slow.set_speed(Speed { bytes_per_second: Some(80_000), ..Speed::default() });
+    say(&us, &format!("region add eu {}", slow.route(address(&eu).parse().unwrap()))).ended(0);
     say(&eu, &format!("region add us 127.0.0.1:{}", free_base_port())).ended(0);
     put(&us, "small", "first", Some("eu"));
     us.driftkv_reading(&["put", "-b", "carts", "large", "-", "--timeout", "50s"], &[b'x'; 1_000_000]).ended(0);

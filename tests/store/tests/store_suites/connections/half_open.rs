@@ -4,10 +4,10 @@
 use std::time::{Duration, Instant};
 
 use driftkv_harness::cluster::{Cluster, SOON, Shape};
+use driftkv_harness::relay::{Flow, Relay};
 use driftkv_proto::client::{GetOptions, PutOptions};
 use tokio::time::{self, sleep};
 
-use super::proxy::Proxy;
 use super::{DEADLINE, serves};
 
 /// The first time is short. The second is long enough that keepalives give the streams up, and that
@@ -37,12 +37,12 @@ async fn a_half_open_peer_costs_nobody_a_deadline_and_is_back_after_the_heal() {
     // The fourth node is the fallback that takes the silent one's place when all three replicas are
     // needed.
     let mut cluster = Cluster::launch(Shape::of(4));
-    let proxy = Proxy::to(cluster.nodes[2].peer).await;
-    cluster.nodes[2].announced = proxy.address;
+    let relay = Relay::default();
+    cluster.nodes[2].announced = relay.route(cluster.nodes[2].peer);
     cluster.form().await;
     cluster.all_reach_each_other().await;
     for frozen in FROZEN {
-        proxy.freeze();
+        relay.set_flow(Flow::Frozen);
         let (began, mut slowest, mut round) = (Instant::now(), Duration::ZERO, 0);
         let replaced = all_three_acknowledge(&cluster, frozen.as_secs()).await;
         while began.elapsed() < frozen {
@@ -53,7 +53,7 @@ async fn a_half_open_peer_costs_nobody_a_deadline_and_is_back_after_the_heal() {
             answers(&cluster, &name).await;
             round += 1;
         }
-        proxy.thaw();
+        relay.set_flow(Flow::Open);
         let back = recovered(&cluster, &format!("healed-{}", frozen.as_secs())).await;
         println!(
             "half open for {frozen:?}: the slowest put at W=3 {replaced:?}, put and get {slowest:?}; whole again after {back:?}"

@@ -1,18 +1,13 @@
 //! A listing reads only its bucket, and neither reads nor sends values that were not asked for.
 //! `LISTING_KEYS` (10,000) is the number of keys in the other buckets.
 
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use driftkv_harness::cluster::{Cluster, Shape, free_address, within};
+use driftkv_harness::cluster::{Cluster, Shape, within};
 use driftkv_harness::numbered::Keys;
 use driftkv_harness::reaping::keys_stored;
+use driftkv_harness::relay::Relay;
 use driftkv_proto::v1::ListRequest;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
 
 use super::{read_bytes, strict, unscrubbed};
 use crate::storm::setting;
@@ -26,23 +21,21 @@ driftkv_harness::in_both_modes!(
     a_listing_neither_reads_nor_sends_large_values_that_were_not_asked_for(3),
 );
 
-/// A cluster whose nodes reach each other through proxies that count.
+/// A cluster whose nodes reach each other through a relay that counts.
 struct Metered {
     cluster: Cluster,
-    sent_bytes: Arc<AtomicUsize>,
+    relay: Relay,
 }
 
 impl Metered {
     async fn start(shape: Shape) -> Metered {
-        let (mut cluster, sent_bytes) = (Cluster::launch(unscrubbed(strict(shape))), Arc::default());
+        let (mut cluster, relay) = (Cluster::launch(unscrubbed(strict(shape))), Relay::default());
         for node in &mut cluster.nodes {
-            node.announced = free_address();
-            let listener = TcpListener::bind(node.announced).await.unwrap();
-            tokio::spawn(forward(listener, node.peer, Arc::clone(&sent_bytes)));
+            node.announced = relay.route(node.peer);
         }
         cluster.form().await;
         cluster.all_reach_each_other().await;
-        Metered { cluster, sent_bytes }
+        Metered { cluster, relay }
     }
 
     async fn holds(&self, keys: usize) {
@@ -52,7 +45,7 @@ impl Metered {
 
     /// What all nodes have read from their disks, and sent to each other.
     fn used(&self) -> [usize; 2] {
-        [self.cluster.nodes.iter().map(read_bytes).sum(), self.sent_bytes.load(Ordering::Relaxed)]
+        [self.cluster.nodes.iter().map(read_bytes).sum(), self.relay.bytes() as usize]
     }
 
     /// The bytes that are read and sent to list a bucket, which must have the first `count` keys.
@@ -80,26 +73,6 @@ impl Metered {
                 return listed;
             }
             request.page_token = page.next_page_token;
-        }
-    }
-}
-
-async fn forward(listener: TcpListener, target: SocketAddr, bytes: Arc<AtomicUsize>) {
-    while let Ok((near, _)) = listener.accept().await {
-        let Ok(far) = TcpStream::connect(target).await else { continue };
-        let _ = (near.set_nodelay(true), far.set_nodelay(true));
-        let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-        tokio::spawn(pump(near_in, far_out, Arc::clone(&bytes)));
-        tokio::spawn(pump(far_in, near_out, Arc::clone(&bytes)));
-    }
-}
-
-async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, bytes: Arc<AtomicUsize>) {
-    let mut buffer = vec![0; 64 << 10];
-    while let Ok(count @ 1..) = from.read(&mut buffer).await {
-        bytes.fetch_add(count, Ordering::Relaxed);
-        if to.write_all(&buffer[..count]).await.is_err() {
-            return;
         }
     }
 }
