@@ -1,18 +1,20 @@
-//! A connection that speaks RESP2, the protocol of Redis, in clear text.
+//! A connection that speaks RESP2, the protocol of Redis. The laboratory and the tests of real nodes use it.
 //! It shares no code with the node's listener, so the two cannot share a bug.
 //! Invariant: it sends nothing but the caller's commands, and none of them twice. So a failed
 //! `open` means that nothing was sent, and a failed call that its outcome is unknown.
-//! Not here: time limits, nested arrays and RESP3.
+//! Not here: time limits and RESP3.
 
 use std::io::{self, ErrorKind};
 
 use bytes::Bytes;
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{TcpStream, ToSocketAddrs};
 
 const LINE_BYTES_MAX: u64 = 64 * 1024;
 /// The most bytes of a string, and the most elements of an array.
 const LENGTH_MAX: i64 = 64 * 1024 * 1024;
+/// How deep arrays may lie in each other.
+const DEPTH_MAX: usize = 8;
 /// How the errors of driftkv and Valkey begin that prove that a write was not applied.
 const REFUSALS: [&str; 7] = ["ERR not applied", "OOM", "NOAUTH", "NOPERM", "WRONGTYPE", "READONLY", "NOREPLICAS"];
 
@@ -25,7 +27,7 @@ pub enum Reply {
     Text(Bytes),
     /// A number.
     Integer(i64),
-    /// Several replies, none of which is an array.
+    /// Several replies.
     Array(Vec<Reply>),
     /// An error with its message.
     Error(String),
@@ -44,11 +46,29 @@ impl Reply {
     }
 }
 
+impl std::fmt::Display for Reply {
+    /// A short form, such as `[OK, 2, nil]`.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Nil => write!(f, "nil"),
+            Self::Text(bytes) => write!(f, "{}", String::from_utf8_lossy(bytes)),
+            Self::Integer(number) => write!(f, "{number}"),
+            Self::Array(items) => write!(f, "[{}]", Vec::from_iter(items.iter().map(Self::to_string)).join(", ")),
+            Self::Error(message) => write!(f, "{message}"),
+        }
+    }
+}
+
+/// The cause of an I/O error if the server has sent something other than a reply.
+#[derive(Debug, thiserror::Error)]
+#[error("the answer is not RESP; the port must be that of a Redis API without TLS")]
+pub struct NotResp;
+
 /// One connection. Drop it after a call has failed or was cancelled, because a late reply would
 /// pass for that of the next command.
 #[derive(Debug)]
-pub struct Connection {
-    stream: BufReader<TcpStream>,
+pub struct Connection<S = TcpStream> {
+    stream: BufReader<S>,
 }
 
 impl Connection {
@@ -56,24 +76,42 @@ impl Connection {
     pub async fn open(address: impl ToSocketAddrs) -> io::Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        Ok(Self { stream: BufReader::new(stream) })
+        Ok(Self::over(stream))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    /// Uses a stream that is open, such as one with TLS.
+    pub fn over(stream: S) -> Self {
+        Self { stream: BufReader::new(stream) }
     }
 
     /// Sends one command and returns its reply.
     pub async fn call(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<Reply> {
-        self.stream.write_all(&encode(words)).await?;
-        read(&mut self.stream).await
+        self.send(&encode(words)).await?;
+        self.receive().await
     }
 
     /// Sends a few commands at once and returns their replies.
     pub async fn pipeline(&mut self, commands: &[&[&str]]) -> io::Result<Vec<Reply>> {
         let bytes: Vec<u8> = commands.iter().flat_map(|words| encode(words)).collect();
-        self.stream.write_all(&bytes).await?;
+        self.send(&bytes).await?;
         let mut replies = Vec::new();
         for _ in commands {
-            replies.push(read(&mut self.stream).await?);
+            replies.push(self.receive().await?);
         }
         Ok(replies)
+    }
+
+    /// Sends any bytes.
+    pub async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.stream.write_all(bytes).await?;
+        self.stream.flush().await
+    }
+
+    /// Reads the next reply.
+    pub async fn receive(&mut self) -> io::Result<Reply> {
+        read(&mut self.stream, DEPTH_MAX).await
     }
 }
 
@@ -87,14 +125,13 @@ fn encode(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
     bytes
 }
 
-async fn read(stream: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Reply> {
+async fn read(stream: &mut (impl AsyncBufRead + Unpin), depth_max: usize) -> io::Result<Reply> {
     let first = read_line(stream).await?;
     let Some(count) = first.strip_prefix('*') else { return read_scalar(stream, &first).await };
     let Some(count) = length(count)? else { return Ok(Reply::Nil) };
-    let mut elements = Vec::new();
+    let (mut elements, depth_max) = (Vec::new(), depth_max.checked_sub(1).ok_or_else(not_resp)?);
     for _ in 0..count {
-        let line = read_line(stream).await?;
-        elements.push(read_scalar(stream, &line).await?);
+        elements.push(Box::pin(read(stream, depth_max)).await?);
     }
     Ok(Reply::Array(elements))
 }
@@ -132,15 +169,15 @@ fn length(text: &str) -> io::Result<Option<usize>> {
 }
 
 fn not_resp() -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, "the answer is not RESP; the port must be that of a Redis API without TLS")
+    io::Error::new(ErrorKind::InvalidData, NotResp)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Reply, read};
+    use super::{DEPTH_MAX, Reply, read};
 
     async fn parsed(text: &str) -> Option<Reply> {
-        read(&mut text.as_bytes()).await.ok()
+        read(&mut text.as_bytes(), DEPTH_MAX).await.ok()
     }
 
     #[tokio::test]
@@ -152,11 +189,13 @@ mod tests {
             Some(Reply::Array(all))
         );
         assert_eq!(parsed("*-1\r\n").await, Some(Reply::Nil));
+        assert_eq!(parsed("*1\r\n*0\r\n").await, Some(Reply::Array(vec![Reply::Array(Vec::new())])));
     }
 
     #[tokio::test]
     async fn a_torn_or_foreign_answer_is_no_reply() {
-        for wrong in ["", ":1", "$3\r\nab", "$1\r\nab\r\n", "$-2\r\n", "$99999999999\r\n", "*1\r\n*0\r\n", "HTTP\r\n"] {
+        let too_deep = "*1\r\n".repeat(DEPTH_MAX) + "*0\r\n";
+        for wrong in ["", ":1", "$3\r\nab", "$1\r\nab\r\n", "$-2\r\n", "$99999999999\r\n", &too_deep, "HTTP\r\n"] {
             assert_eq!(parsed(wrong).await, None, "{wrong:?}");
         }
     }
