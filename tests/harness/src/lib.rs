@@ -17,6 +17,7 @@
 //! - `small_disk` gives a test a file system that it may fill up.
 //! - `mounts` gives it real file systems, as root.
 //! - `segments` finds and damages the files of a node's log.
+//! - `workload` keeps clients running while a test does something else.
 //! - `numbered` writes and checks many keys, and `overwrites` does so while nodes fail.
 //! - `usage` says what a process has used, and `reaping` what is left of deleted keys.
 //!
@@ -44,3 +45,4 @@ pub mod segments;
 pub mod skip;
 pub mod small_disk;
 pub mod usage;
+pub mod workload;

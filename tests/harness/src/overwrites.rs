@@ -4,16 +4,15 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_proto::client::{Client, GetOptions};
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::Cluster;
 use crate::numbered::{Keys, starts};
+use crate::workload::{Progress, Workload};
 
 const WRITERS: usize = 4;
 /// One version in so many is a delete.
@@ -22,10 +21,7 @@ const DELETE_EVERY: usize = 5;
 const BACKOFF: Duration = Duration::from_millis(50);
 
 /// A load that is running.
-pub struct Overwrites {
-    shared: Arc<Shared>,
-    writers: JoinSet<Vec<History>>,
-}
+pub struct Overwrites(Workload<Vec<History>>);
 
 /// What was written to one key.
 #[derive(Clone, Debug)]
@@ -44,37 +40,26 @@ struct Shared {
     newest: GetOptions,
     /// The keys that are only read.
     cold: Range<usize>,
-    is_over: AtomicBool,
-    writes: AtomicUsize,
 }
 
 impl Overwrites {
     /// Writes and reads the keys `hot`, and only reads `cold`. All nodes must have version 0 of all of them.
     pub fn start(cluster: &Cluster, keys: Keys, hot: Range<usize>, cold: Range<usize>) -> Overwrites {
         let clients = (0..cluster.nodes.len()).map(|node| cluster.client_of(node).once()).collect();
-        let (newest, is_over, writes) = (cluster.newest(), AtomicBool::new(false), AtomicUsize::new(0));
-        let shared = Arc::new(Shared { clients, newest, cold, is_over, writes });
+        let shared = Arc::new(Shared { clients, newest: cluster.newest(), cold });
         let history = |number| History { number, keys, sent: 0, acknowledged: 0, doubtful: Vec::new() };
-        let writer = |index| write_on(shared.clone(), hot.clone().skip(index).step_by(WRITERS).map(history).collect());
-        Overwrites { writers: (0..WRITERS).map(writer).collect(), shared }
+        let histories = |index| hot.clone().skip(index).step_by(WRITERS).map(history).collect();
+        Overwrites(Workload::start(WRITERS, |index, progress| write_on(shared.clone(), histories(index), progress)))
     }
 
     /// Waits until `count` more writes are acknowledged. Panics if a read was wrong.
-    pub async fn more(&mut self, count: usize) {
-        let shared = Arc::clone(&self.shared);
-        let now = || shared.writes.load(Ordering::Relaxed);
-        let wanted = now() + count;
-        while now() < wanted {
-            let before = now();
-            eventually("the load goes on", async || (now() > before).then_some(())).await;
-            assert!(self.writers.try_join_next().is_none(), "a read was wrong, see above");
-        }
+    pub async fn more(&self, count: usize) {
+        self.0.more(count).await;
     }
 
     /// Ends the load, and returns the histories of the keys that it has written. Panics if a read was wrong.
     pub async fn finish(self) -> Vec<History> {
-        self.shared.is_over.store(true, Ordering::Relaxed);
-        self.writers.join_all().await.concat()
+        self.0.finish().await.concat()
     }
 }
 
@@ -110,9 +95,9 @@ impl History {
     }
 }
 
-async fn write_on(shared: Arc<Shared>, mut histories: Vec<History>) -> Vec<History> {
+async fn write_on(shared: Arc<Shared>, mut histories: Vec<History>, progress: Progress) -> Vec<History> {
     let any_client = || &shared.clients[rand::random_range(0..shared.clients.len())];
-    while !shared.is_over.load(Ordering::Relaxed) {
+    while progress.is_running() {
         let index = rand::random_range(0..histories.len());
         let (keys, history) = (histories[index].keys, &mut histories[index]);
         if let Ok(values) = keys.get(any_client(), history.number, shared.newest.clone()).await {
@@ -124,7 +109,7 @@ async fn write_on(shared: Arc<Shared>, mut histories: Vec<History>) -> Vec<Histo
             assert!(values == [keys.value(cold, 0)], "key {cold} was never changed, but has {:?}", starts(&values));
         }
         if history.write(any_client()).await {
-            shared.writes.fetch_add(1, Ordering::Relaxed);
+            progress.count_success();
         } else {
             sleep(BACKOFF).await;
         }

@@ -2,12 +2,11 @@
 //! injected faults.
 //! It starts `driftkv-node` processes on loopback. Run it with `make test T=cluster`.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_harness::cluster::{Cluster, SOON, Shape, eventually};
+use driftkv_harness::workload::{Progress, Workload};
 use driftkv_proto::client::{Client, GetOptions, PutOptions, Session, admin};
 use driftkv_proto::v1::{
     ApplyFaultsRequest, ClearFaultsRequest, EditLayoutRequest, ErrorCode, Intent, MemberEdit, ReadMode,
@@ -37,11 +36,11 @@ async fn values_by(client: &Client, key: &str, options: GetOptions) -> Vec<Bytes
     reply.siblings.into_iter().map(|sibling| sibling.value).collect()
 }
 
-/// Puts `key` again and again, each time with the context of the previous put, until `stop` is set.
+/// Puts `key` again and again, each time with the context of the previous put.
 /// Returns the last acknowledged value.
-async fn write_on(client: Client, key: String, stop: Arc<AtomicBool>) -> u64 {
+async fn write_on(client: Client, key: String, progress: Progress) -> u64 {
     let (mut context, mut n) = (Bytes::new(), 0);
-    while !stop.load(Ordering::Relaxed) {
+    while progress.is_running() {
         n += 1;
         let put = client.put("b", key.clone(), n.to_string(), options(&context)).await;
         context = put.unwrap_or_else(|error| panic!("put {n} of {key}: {error}")).context;
@@ -90,9 +89,7 @@ async fn create_only_and_overwrite_all_do_what_they_say(shape: Shape) {
 async fn writes_and_reads_go_on_while_two_of_five_nodes_are_killed_and_come_back(shape: Shape) {
     let mut cluster = Cluster::start(shape).await;
     cluster.all_reach_each_other().await;
-    let stop = Arc::new(AtomicBool::new(false));
-    let writers: Vec<_> =
-        (0..8).map(|n| tokio::spawn(write_on(cluster.client(n), format!("k{n}"), Arc::clone(&stop)))).collect();
+    let writers = Workload::start(8, |n, progress| write_on(cluster.client(n), format!("k{n}"), progress));
     for pair in [[0, 1], [2, 4]] {
         pair.iter().for_each(|node| cluster.nodes[*node].kill());
         // Both quorums can still be reached, so reads and writes go on.
@@ -105,11 +102,7 @@ async fn writes_and_reads_go_on_while_two_of_five_nodes_are_killed_and_come_back
         cluster.all_serve().await;
         cluster.all_reach_each_other().await;
     }
-    stop.store(true, Ordering::Relaxed);
-    let mut last = Vec::new();
-    for writer in writers {
-        last.push(writer.await.unwrap());
-    }
+    let last = writers.finish().await;
     cluster.hints_drained().await;
     cluster.replicas_identical().await;
     for (n, last) in last.iter().enumerate() {
@@ -161,18 +154,14 @@ async fn a_retry_after_a_restart_does_not_bring_a_deleted_value_back(shape: Shap
 
 async fn a_node_that_stops_in_order_fails_no_acknowledged_write_and_says_what_it_refuses(shape: Shape) {
     let mut cluster = Cluster::start(shape).await;
-    let stop = Arc::new(AtomicBool::new(false));
-    let writers: Vec<_> =
-        (0..16).map(|n| tokio::spawn(write_on(cluster.client(n), format!("k{n}"), Arc::clone(&stop)))).collect();
+    let writers = Workload::start(16, |n, progress| write_on(cluster.client(n), format!("k{n}"), progress));
     for node in 0..3 {
         assert!(cluster.nodes[node].stop().success());
         cluster.nodes[node].start();
         cluster.all_serve().await;
         cluster.all_reach_each_other().await;
     }
-    stop.store(true, Ordering::Relaxed);
-    for (n, writer) in writers.into_iter().enumerate() {
-        let last = writer.await.unwrap();
+    for (n, last) in writers.finish().await.into_iter().enumerate() {
         let values = values_by(&cluster.client(0), &format!("k{n}"), cluster.newest()).await;
         assert!(values.contains(&Bytes::from(last.to_string())), "{last} was acknowledged, but k{n} holds {values:?}");
     }
@@ -344,9 +333,7 @@ async fn a_disk_that_was_rolled_back_refuses_to_serve(shape: Shape) {
 async fn fifty_changes_of_the_layout_fail_no_request() {
     let cluster = Cluster::start(Shape::of(3)).await;
     cluster.all_reach_each_other().await;
-    let stop = Arc::new(AtomicBool::new(false));
-    let writers: Vec<_> =
-        (0..8).map(|n| tokio::spawn(write_on(cluster.client(n), format!("k{n}"), Arc::clone(&stop)))).collect();
+    let writers = Workload::start(8, |n, progress| write_on(cluster.client(n), format!("k{n}"), progress));
     let mut operator = admin(&cluster.nodes[0].admin.to_string()).unwrap();
     for version in 1..=50 {
         let node = &cluster.nodes[version as usize % 3];
@@ -363,9 +350,8 @@ async fn fifty_changes_of_the_layout_fail_no_request() {
         let done = operator.edit_layout(request).await.unwrap_or_else(|error| panic!("change {version}: {error}"));
         assert_eq!(done.into_inner().version, version + 1);
     }
-    stop.store(true, Ordering::Relaxed);
-    for writer in writers {
-        assert!(writer.await.unwrap() > 0, "a request that fails ends the writer with a panic");
+    for last in writers.finish().await {
+        assert!(last > 0, "a request that fails ends the writer with a panic");
     }
     let incarnation = cluster.nodes[0].status().await.unwrap().incarnation;
     let edit = MemberEdit { incarnation, zone: Some("late".to_owned()), ..MemberEdit::default() };

@@ -8,20 +8,19 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use driftkv_harness::cluster::{Cluster, SOON, Shape, eventually, unpack, within};
 use driftkv_harness::page::Page;
 use driftkv_harness::small_disk;
+use driftkv_harness::workload::{Progress, Workload};
 use driftkv_proto::client::{GetOptions, PutOptions};
 use driftkv_proto::error::{KvError, from_status};
 use driftkv_proto::v1::kv_client::KvClient;
 use driftkv_proto::v1::{DiskStatus, ErrorCode, Intent, Options, PutRequest};
 use rustix::fs::{FallocateFlags, fallocate};
 use tokio::runtime::Runtime;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
 use tonic::transport::Channel;
 
 const OTHER_FILE_BYTES: usize = 8 << 20;
@@ -34,7 +33,6 @@ const FULL_FOR: Duration = Duration::from_secs(60);
 /// What the load on the nodes came to.
 #[derive(Default)]
 struct Counts {
-    is_over: AtomicBool,
     reads: AtomicU64,
     reads_failed: AtomicU64,
     puts: AtomicU64,
@@ -65,11 +63,8 @@ async fn kv(cluster: &Cluster, node: usize) -> KvClient<Channel> {
 }
 
 /// Writes new keys through one node, as fast as it takes or refuses them.
-async fn write_on(mut kv: KvClient<Channel>, name: String, counts: Arc<Counts>) {
-    for n in 0.. {
-        if counts.is_over.load(Ordering::Relaxed) {
-            return;
-        }
+async fn write_on(mut kv: KvClient<Channel>, name: String, counts: Arc<Counts>, progress: Progress) {
+    for n in (0..).take_while(|_| progress.is_running()) {
         match put(&mut kv, format!("{name}-{n}")).await {
             Ok(()) => counts.puts.fetch_add(1, Ordering::Relaxed),
             Err(error) if error.code == ErrorCode::DiskFull => counts.refused.fetch_add(1, Ordering::Relaxed),
@@ -78,9 +73,9 @@ async fn write_on(mut kv: KvClient<Channel>, name: String, counts: Arc<Counts>) 
     }
 }
 
-async fn read_on(client: driftkv_proto::client::Client, counts: Arc<Counts>) {
+async fn read_on(client: driftkv_proto::client::Client, counts: Arc<Counts>, progress: Progress) {
     let options = GetOptions { timeout: Some(Duration::from_millis(500)), ..GetOptions::default() };
-    while !counts.is_over.load(Ordering::Relaxed) {
+    while progress.is_running() {
         let read = client.get("b", "small", options.clone()).await;
         let is_there = read.is_ok_and(|read| read.siblings.len() == 1);
         counts.reads.fetch_add(1, Ordering::Relaxed);
@@ -94,22 +89,24 @@ async fn disk(cluster: &Cluster, node: usize) -> Option<DiskStatus> {
 
 /// Loads all nodes until their disk is full and has borne the load for a while.
 async fn fill(cluster: &Cluster) -> Arc<Counts> {
-    let (counts, mut load) = (Arc::new(Counts::default()), JoinSet::new());
+    let counts = Arc::new(Counts::default());
+    let mut load = Workload::start(cluster.nodes.len(), |node, progress| {
+        read_on(cluster.client_of(node), Arc::clone(&counts), progress)
+    });
     for node in 0..cluster.nodes.len() {
         for writer in 0..2 {
-            load.spawn(write_on(kv(cluster, node).await, format!("k-{node}-{writer}"), Arc::clone(&counts)));
+            let kv = kv(cluster, node).await;
+            load.add(|progress| write_on(kv, format!("k-{node}-{writer}"), Arc::clone(&counts), progress));
         }
-        load.spawn(read_on(cluster.client_of(node), Arc::clone(&counts)));
     }
     for node in 0..cluster.nodes.len() {
         let is_full = async || disk(cluster, node).await?.is_full.then_some(());
         within(FILLING_MAX, "the node says that its disk is full", is_full).await;
     }
     let (reads, refused) = (count(&counts.reads), count(&counts.refused));
-    assert!(timeout(FULL_FOR, load.join_next()).await.is_err(), "the load goes on");
+    load.go_on_for(FULL_FOR).await;
     assert!(count(&counts.reads) > reads && count(&counts.refused) > refused, "all is answered on a full disk");
-    counts.is_over.store(true, Ordering::Relaxed);
-    load.join_all().await;
+    load.finish().await;
     counts
 }
 

@@ -11,17 +11,14 @@ pub mod history;
 pub mod load;
 mod power;
 
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use driftkv_harness::cluster::{Cluster, Shape};
-use history::History;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
 const NODES: usize = 5;
-const WRITERS: u64 = 16;
+const WRITERS: usize = 16;
 
 /// The number in the variable `name`, if it is set.
 pub fn setting(name: &str, or: u64) -> u64 {
@@ -54,19 +51,9 @@ async fn storm(shape: Shape) {
     println!("storm: {:?}, SEED={seed} STORM_SECONDS={}", shape.mode, length.as_secs());
     let mut cluster = Cluster::start(observed(shape)).await;
     cluster.all_reach_each_other().await;
-    let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.client.to_string()).collect();
-    let progress = Arc::new(load::Progress::default());
-    let writers: Vec<_> = (0..WRITERS)
-        .map(|writer| {
-            tokio::spawn(load::write(addresses.clone(), cluster.newest(), writer, seed, Arc::clone(&progress)))
-        })
-        .collect();
-    let counts = chaos::storm(&mut cluster, SmallRng::seed_from_u64(seed), length, || progress.is_enough()).await;
-    progress.is_stopped.store(true, Ordering::Relaxed);
-    let mut history = History::default();
-    for writer in writers {
-        history.join(writer.await.expect("a writer ends"));
-    }
+    let writers = load::Writers::start(std::slice::from_ref(&cluster), WRITERS, seed);
+    let counts = chaos::storm(&mut cluster, SmallRng::seed_from_u64(seed), length, || writers.have_done_enough()).await;
+    let history = writers.finish().await;
     println!("storm: {counts}; {}", history.summary());
     cluster.all_reach_each_other().await;
     cluster.hints_drained().await;

@@ -33,7 +33,7 @@ async fn a_hundred_bad_sectors_on_each_node_are_healed_under_load(shape: Shape) 
     cluster.all_reach_each_other().await;
     KEYS.put_all(&cluster.client(0), HOT.chain(COLD), 0).await;
     cluster.replicas_identical().await;
-    let mut load = Overwrites::start(&cluster, KEYS, HOT, COLD);
+    let load = Overwrites::start(&cluster, KEYS, HOT, COLD);
     load.more(3 * WRITES).await;
 
     let (mut damaged, mut healed) = (BTreeSet::new(), 0);

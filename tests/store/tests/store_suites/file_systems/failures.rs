@@ -53,7 +53,7 @@ async fn a_loss_of_power_under_load_loses_nothing(kind: Kind) {
     let mut cluster = start_on(&volume, alone().with("--reap-after", "1s")).await;
     let (keys, client) = (Keys::of("b", 8_000), cluster.client(0));
     keys.put_all(&client, 0..200, 0).await;
-    let mut load = Overwrites::start(&cluster, keys, 0..100, 100..200);
+    let load = Overwrites::start(&cluster, keys, 0..100, 100..200);
     let mut rng = SmallRng::seed_from_u64(crate::storm::setting("SEED", 1));
     for _ in 0..5 {
         load.more(rng.random_range(100..400)).await;

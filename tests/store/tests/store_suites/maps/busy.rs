@@ -1,13 +1,13 @@
 //! Each restart leaves a per-actor count in each counter. A map that is never idle must become small again all the same.
 //! `MAP_ROLLOUTS` (6) says how often all nodes restart.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use driftkv_client::MapUpdate;
 use driftkv_harness::cluster::{Cluster, Shape, eventually, within};
 use driftkv_harness::page::Page;
+use driftkv_harness::workload::Workload;
 
 use super::{read, start, update};
 use crate::storm::setting;
@@ -27,7 +27,7 @@ pub async fn largest_record_bytes(cluster: &Cluster) -> f64 {
 async fn a_leaderboard_that_never_pauses_is_small_and_exact_after_rollouts() {
     let _alone = crate::HEAVY.lock().await;
     let mut cluster = start(Shape::of(3).with("--reap-after", &format!("{REAP_AFTER_SECONDS}s"))).await;
-    let (count, is_over) = (Arc::new(AtomicI64::new(0)), Arc::new(AtomicBool::new(false)));
+    let count = AtomicI64::new(0);
     let all = || (0..COUNTERS).fold(MapUpdate::new(), |all, player| all.add(format!("player{player}"), 1));
     let increment = async |cluster: &Cluster, node| {
         update(&cluster.client_of(node), "board", all()).await;
@@ -37,16 +37,16 @@ async fn a_leaderboard_that_never_pauses_is_small_and_exact_after_rollouts() {
         increment(&cluster, node).await;
     }
     let first = largest_record_bytes(&cluster).await;
-    let writers = [0, 1, 2].map(|node| {
-        let (client, is_over) = (cluster.client(node), Arc::clone(&is_over));
-        tokio::spawn(async move {
+    let writers = Workload::start(3, |node, progress| {
+        let client = cluster.client(node);
+        async move {
             let mut counts = [0; COUNTERS];
-            for player in (0..COUNTERS).cycle().take_while(|_| !is_over.load(Ordering::Relaxed)) {
+            for player in (0..COUNTERS).cycle().take_while(|_| progress.is_running()) {
                 update(&client, "board", MapUpdate::new().add(format!("player{player}"), 1)).await;
                 counts[player] += 1;
             }
             counts
-        })
+        }
     });
     let (rollouts, mut peak) = (setting("MAP_ROLLOUTS", 6), first);
     for node in (0..3).cycle().take(3 * rollouts as usize) {
@@ -61,10 +61,9 @@ async fn a_leaderboard_that_never_pauses_is_small_and_exact_after_rollouts() {
         Some(largest_record_bytes(&cluster).await).filter(|bytes| *bytes <= 3.0 * first)
     })
     .await;
-    is_over.store(true, Ordering::Relaxed);
     let mut sent = [count.load(Ordering::Relaxed); COUNTERS];
-    for writer in writers {
-        sent.iter_mut().zip(writer.await.unwrap()).for_each(|(sum, more)| *sum += more);
+    for counts in writers.finish().await {
+        sent.iter_mut().zip(counts).for_each(|(sum, more)| *sum += more);
     }
     println!("{first} bytes at first, up to {peak} during {rollouts} rollouts, and then {last}");
     eventually("the counts are exact", async || {

@@ -4,11 +4,13 @@
 //! `COUNTER_SECONDS` (4) is the length of the storm.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use driftkv_client::{Client, PutOptions};
-use driftkv_harness::cluster::{Cluster, SOON, Shape, eventually};
+use driftkv_harness::cluster::{Cluster, SOON, Shape};
+use driftkv_harness::workload::{Progress, Workload};
+use tokio::time::timeout;
 
 use super::{BUCKET, add, named, read, start};
 use crate::faults::{expired, inject};
@@ -27,7 +29,6 @@ driftkv_harness::in_both_modes! {
 /// What the clients know.
 #[derive(Default)]
 struct Ledger {
-    is_over: AtomicBool,
     /// Retries after an unknown outcome.
     retries: AtomicI64,
     /// The counters of those who insist, and then those of the others.
@@ -44,17 +45,11 @@ impl Ledger {
     fn acknowledged(&self) -> i64 {
         self.counters.iter().map(|known| known.acknowledged.load(Relaxed)).sum()
     }
-
-    /// Waits until the clients have got some more increments through.
-    async fn progress(&self) {
-        let goal = self.acknowledged() + 50;
-        eventually("increments are acknowledged", async || (self.acknowledged() >= goal).then_some(())).await;
-    }
 }
 
 /// One client. Each attempt goes to a node that is chosen at random.
-async fn count(nodes: Vec<Client>, ledger: Arc<Ledger>, insists: bool) {
-    while !ledger.is_over.load(Relaxed) {
+async fn count(nodes: Vec<Client>, ledger: Arc<Ledger>, insists: bool, progress: Progress) {
+    while progress.is_running() {
         let counter = rand::random_range(0..COUNTERS) + if insists { 0 } else { COUNTERS };
         let (known, mut options) = (&ledger.counters[counter], named(ATTEMPT));
         for attempt in 1.. {
@@ -62,6 +57,7 @@ async fn count(nodes: Vec<Client>, ledger: Arc<Ledger>, insists: bool) {
             let node = &nodes[rand::random_range(0..nodes.len())];
             let Err(error) = node.update_map(BUCKET, counter.to_string(), add("", 1), options.clone()).await else {
                 known.acknowledged.fetch_add(1, Relaxed);
+                progress.count_success();
                 break;
             };
             assert!(error.is_retriable(), "{error}");
@@ -75,10 +71,11 @@ async fn count(nodes: Vec<Client>, ledger: Arc<Ledger>, insists: bool) {
 }
 
 /// Kills a node, and cuts two others off while it is back.
-async fn harm(cluster: &mut Cluster, ledger: &Ledger, round: usize) {
-    ledger.progress().await;
+async fn harm(cluster: &mut Cluster, clients: &Workload, round: usize) {
+    let go_on = async || timeout(SOON, clients.more(50)).await.expect("increments are acknowledged");
+    go_on().await;
     cluster.nodes[round % NODES].kill();
-    ledger.progress().await;
+    go_on().await;
     cluster.nodes[round % NODES].start();
     cluster.all_serve().await;
     let (id, [a, b]) = (format!("cut-{round}"), [1, 3].map(|step| (round + step) % NODES));
@@ -91,18 +88,15 @@ async fn retried_increments_count_once_through_kills_and_cuts(shape: Shape) {
     let mut cluster = start(shape.with("--replica-timeout", "300ms")).await;
     let (ledger, length) = (Arc::new(Ledger::default()), Duration::from_secs(setting("COUNTER_SECONDS", 4)));
     let nodes: Vec<Client> = (0..NODES).map(|node| cluster.client_of(node)).collect();
-    let clients: Vec<_> = (0..2 * CLIENTS)
-        .map(|index| tokio::spawn(count(nodes.clone(), Arc::clone(&ledger), index < CLIENTS)))
-        .collect();
+    let clients = Workload::start(2 * CLIENTS, |index, progress| {
+        count(nodes.clone(), Arc::clone(&ledger), index < CLIENTS, progress)
+    });
     let (began, mut rounds) = (Instant::now(), 0);
     while began.elapsed() < length || (ledger.retries.load(Relaxed) == 0 && rounds < 10) {
-        harm(&mut cluster, &ledger, rounds).await;
+        harm(&mut cluster, &clients, rounds).await;
         rounds += 1;
     }
-    ledger.is_over.store(true, Relaxed);
-    for client in clients {
-        tokio::time::timeout(SOON, client).await.expect("a client learns its last outcome").unwrap();
-    }
+    timeout(SOON, clients.finish()).await.expect("the clients learn their last outcomes");
     let retries = ledger.retries.load(Relaxed);
     println!("{rounds} kills and cuts, {} increments, {retries} retries in doubt", ledger.acknowledged());
     assert!(retries > 0, "no outcome was ever unknown");

@@ -1,14 +1,13 @@
 //! Clients that write new keys and read each one back through another node, and fail the test at any error.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use driftkv_harness::cluster::{Cluster, SOON, eventually};
+use driftkv_harness::cluster::{Cluster, SOON};
+use driftkv_harness::workload::{Progress, Workload};
 use driftkv_proto::client::{Client, GetOptions, PutOptions};
 use driftkv_proto::v1::ListRequest;
-use tokio::task::JoinHandle;
 
 const WRITERS: usize = 4;
 
@@ -18,50 +17,48 @@ type Written = Arc<Mutex<Vec<(String, Duration)>>>;
 /// A load that is running.
 pub struct Load {
     written: Written,
-    stop: Arc<AtomicBool>,
-    writers: Vec<JoinHandle<()>>,
+    writers: Workload,
 }
 
 fn value(key: &str) -> String {
     format!("{key:>256}")
 }
 
+fn keys(written: &Written) -> BTreeSet<String> {
+    written.lock().unwrap().iter().map(|(key, _)| key.clone()).collect()
+}
+
 impl Load {
     /// Starts writers that know all nodes.
     pub fn start(cluster: &Cluster) -> Load {
-        let (written, stop) = (Written::default(), Arc::<AtomicBool>::default());
-        let writer = |n| {
-            let (writes, reads, written, stop) =
-                (cluster.client(n), cluster.client(n + 1), written.clone(), stop.clone());
+        let written = Written::default();
+        let writer = |n, progress: Progress| {
+            let (writes, reads, written) = (cluster.client(n), cluster.client(n + 1), written.clone());
             let newest = GetOptions { timeout: Some(SOON), ..cluster.newest() };
-            tokio::spawn(async move {
-                for key in (0..).map(|i| format!("{n}-{i}")).take_while(|_| !stop.load(Ordering::Relaxed)) {
+            async move {
+                for key in (0..).map(|i| format!("{n}-{i}")).take_while(|_| progress.is_running()) {
                     let (began, options) =
                         (Instant::now(), PutOptions { timeout: Some(SOON), ..PutOptions::default() });
                     writes.put("b", key.clone(), value(&key), options).await.unwrap();
                     written.lock().unwrap().push((key.clone(), began.elapsed()));
+                    progress.count_success();
                     let read = reads.get("b", key.clone(), newest.clone()).await.unwrap();
                     assert_eq!(read.siblings.len(), 1, "{key} was acknowledged, and is not read");
                 }
-            })
+            }
         };
-        Load { writers: (0..WRITERS).map(writer).collect(), written, stop }
+        Load { writers: Workload::start(WRITERS, writer), written }
     }
 
     /// The keys that were acknowledged so far.
     pub fn keys(&self) -> BTreeSet<String> {
-        self.written.lock().unwrap().iter().map(|(key, _)| key.clone()).collect()
+        keys(&self.written)
     }
 
     /// Waits for `count` more writes. Returns how many there are then.
     pub async fn more(&self, count: usize) -> usize {
-        let now = || self.written.lock().unwrap().len();
-        let wanted = now() + count;
-        while now() < wanted {
-            let before = now();
-            eventually("the load goes on", async || (now() > before).then_some(())).await;
-        }
-        now()
+        self.writers.more(count).await;
+        self.written.lock().unwrap().len()
     }
 
     /// The 99th percentile of the times of the puts from this one on.
@@ -72,12 +69,9 @@ impl Load {
     }
 
     /// Ends the load, and returns all acknowledged keys.
-    pub async fn finish(mut self) -> BTreeSet<String> {
-        self.stop.store(true, Ordering::Relaxed);
-        for writer in self.writers.drain(..) {
-            writer.await.expect("no request fails");
-        }
-        self.keys()
+    pub async fn finish(self) -> BTreeSet<String> {
+        self.writers.finish().await;
+        keys(&self.written)
     }
 }
 

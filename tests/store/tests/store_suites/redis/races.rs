@@ -1,13 +1,12 @@
 //! Without a leader, replies are exact while nothing fails, also during a rollout and a move.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use driftkv_harness::cluster::{SOON, Shape, within};
 use driftkv_harness::resp::{Connection, Reply};
+use driftkv_harness::workload::{Progress, Workload};
 use driftkv_proto::v1::EditLayoutRequest;
-use tokio::task::JoinSet;
 
 use super::{ask, connect, expect, start};
 
@@ -19,8 +18,6 @@ const RACERS: i64 = 4;
 #[derive(Default)]
 struct Race {
     addresses: Vec<String>,
-    is_over: AtomicBool,
-    turns: AtomicUsize,
     counts: Mutex<BTreeMap<String, Vec<i64>>>,
     /// How many callers have won each key.
     locks: Mutex<BTreeMap<String, u32>>,
@@ -49,8 +46,8 @@ impl Racer {
         }
     }
 
-    async fn run(mut self, counter: String) {
-        while !self.race.is_over.load(Relaxed) {
+    async fn run(mut self, counter: String, progress: Progress) {
+        while progress.is_running() {
             let Reply::Integer(count) = self.call(&["INCR", &counter]).await else { panic!("no number") };
             self.race.counts.lock().unwrap().entry(counter.clone()).or_default().push(count);
             let [lock, ticket, earlier] = [("lock", 0), ("ticket", 0), ("ticket", 3)]
@@ -65,18 +62,14 @@ impl Racer {
                 *self.race.deletes.lock().unwrap().entry(earlier).or_default() += 1;
             }
             // Connections come and go, so that a node which has returned gets some again.
-            self.connection.take_if(|_| self.race.turns.fetch_add(1, Relaxed).is_multiple_of(10));
+            self.connection.take_if(|_| progress.count_success().is_multiple_of(10));
         }
     }
 }
 
-async fn go_on(race: &Race, racers: &mut JoinSet<()>) {
-    let goal = race.turns.load(Relaxed) + 4 * CONNECTIONS;
-    within(2 * SOON, "the racers go on", async || {
-        assert!(racers.try_join_next().is_none(), "a racer has failed");
-        (race.turns.load(Relaxed) >= goal).then_some(())
-    })
-    .await;
+async fn go_on(racers: &Workload) {
+    let goal = racers.successes() + 4 * CONNECTIONS;
+    within(2 * SOON, "the racers go on", async || (racers.successes() >= goal).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,12 +79,13 @@ async fn increments_are_distinct_and_locks_and_deletes_have_one_winner_through_a
     let mut cluster = start(Shape::of(3).with("--replica-timeout", "5s").with("--request-timeout", "25s")).await;
     let race =
         Arc::new(Race { addresses: (0..3).map(|node| cluster.redis_address(node)).collect(), ..Race::default() });
-    let racer = |node| Racer { race: Arc::clone(&race), node, connection: None }.run(format!("n{}", node % COUNTERS));
-    let mut racers: JoinSet<()> = (0..CONNECTIONS).map(racer).collect();
+    let racers = Workload::start(CONNECTIONS, |node, progress| {
+        Racer { race: Arc::clone(&race), node, connection: None }.run(format!("n{}", node % COUNTERS), progress)
+    });
     for node in 0..3 {
-        go_on(&race, &mut racers).await;
+        go_on(&racers).await;
         assert!(cluster.nodes[node].stop().success());
-        go_on(&race, &mut racers).await;
+        go_on(&racers).await;
         cluster.nodes[node].start();
         cluster.all_serve().await;
         cluster.all_reach_each_other().await;
@@ -99,11 +93,11 @@ async fn increments_are_distinct_and_locks_and_deletes_have_one_winner_through_a
     let newcomers = vec![cluster.start_another().await];
     cluster.change(EditLayoutRequest { newcomers, ..EditLayoutRequest::default() }).await;
     assert_eq!(cluster.settled().await.members.len(), 4);
-    go_on(&race, &mut racers).await;
-    race.is_over.store(true, Relaxed);
-    racers.join_all().await;
+    go_on(&racers).await;
+    let turns = racers.successes();
+    racers.finish().await;
 
-    let Race { counts, locks, deletes, turns, .. } = Arc::into_inner(race).unwrap();
+    let Race { counts, locks, deletes, .. } = Arc::into_inner(race).unwrap();
     let mut connection = connect(&cluster, 3).await;
     for (counter, mut replies) in counts.into_inner().unwrap() {
         replies.sort_unstable();
@@ -116,7 +110,7 @@ async fn increments_are_distinct_and_locks_and_deletes_have_one_winner_through_a
     let tickets: Vec<&str> = deletes.keys().map(String::as_str).collect();
     let left = deletes.values().filter(|winners| **winners == 0).count();
     assert_eq!(connection.call(&[&["EXISTS"], &tickets[..]].concat()).await, Reply::Integer(left as i64));
-    println!("{turns:?} increments, {} locks, {} deletes", locks.len(), deletes.len() - left);
+    println!("{turns} increments, {} locks, {} deletes", locks.len(), deletes.len() - left);
 }
 
 #[tokio::test]

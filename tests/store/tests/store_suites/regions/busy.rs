@@ -2,13 +2,12 @@
 //! `MAP_ROLLOUTS` (3) says how often all nodes restart. `COUNTER_NODE` names another `driftkv-node` than that of this
 //! build. Fifty rollouts make a map of 3 MB, which only a release build exchanges within one pause.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use driftkv_client::{Client, GetOptions, MapUpdate};
 use driftkv_harness::cluster::{Cluster, Shape, eventually, within};
 use driftkv_harness::regions::{delivered, start};
+use driftkv_harness::workload::{Progress, Workload};
 
 use super::patient;
 use crate::maps::busy::largest_record_bytes;
@@ -23,10 +22,10 @@ async fn add_to_all(cluster: &Cluster, node: usize) {
 }
 
 /// Returns how much it has added to each counter.
-async fn keep_adding(client: Client, is_over: Arc<AtomicBool>) -> [i64; COUNTERS] {
+async fn keep_adding(client: Client, progress: Progress) -> [i64; COUNTERS] {
     let (mut counts, mut ticks) = ([0; COUNTERS], tokio::time::interval(Duration::from_millis(100)));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    for player in (0..COUNTERS).cycle().take_while(|_| !is_over.load(Ordering::Relaxed)) {
+    for player in (0..COUNTERS).cycle().take_while(|_| progress.is_running()) {
         ticks.tick().await;
         client.update_map("b", "board", MapUpdate::new().add(format!("player{player}"), 1), patient()).await.unwrap();
         counts[player] += 1;
@@ -45,8 +44,8 @@ async fn a_leaderboard_of_two_regions_is_small_and_exact_after_rollouts() {
         add_to_all(&clusters[side], node).await;
     }
     delivered(&clusters).await;
-    let (first, is_over) = (largest_record_bytes(&clusters[0]).await, Arc::new(AtomicBool::new(false)));
-    let writers = clusters.each_ref().map(|cluster| tokio::spawn(keep_adding(cluster.client(0), Arc::clone(&is_over))));
+    let first = largest_record_bytes(&clusters[0]).await;
+    let writers = Workload::start(2, |side, progress| keep_adding(clusters[side].client(0), progress));
     let (rollouts, mut peak) = (setting("MAP_ROLLOUTS", 3), first);
     for (side, node) in (0..rollouts).flat_map(|_| all_nodes()) {
         clusters[side].nodes[node].stop();
@@ -61,10 +60,9 @@ async fn a_leaderboard_of_two_regions_is_small_and_exact_after_rollouts() {
         (bytes <= 2.0 * first).then_some(bytes)
     })
     .await;
-    is_over.store(true, Ordering::Relaxed);
     let mut sent = [6 * (1 + rollouts as i64); COUNTERS];
-    for writer in writers {
-        sent.iter_mut().zip(writer.await.unwrap()).for_each(|(sum, more)| *sum += more);
+    for counts in writers.finish().await {
+        sent.iter_mut().zip(counts).for_each(|(sum, more)| *sum += more);
     }
     println!("{first} bytes at first, up to {peak} during {rollouts} rollouts, and then {last}");
     for cluster in &clusters {

@@ -1,34 +1,35 @@
 //! Clients put, delete and count through the nodes of both regions, with the contexts of either. Meanwhile each region has
 //! a storm of its own, and the link between them is cut again and again. `STORM_SECONDS` (15) is the length.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
 
 use driftkv_client::{Client, MapUpdate, PutOptions};
 use driftkv_harness::cluster::{Shape, eventually};
 use driftkv_harness::regions::{delivered, start};
+use driftkv_harness::workload::{Progress, Workload};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use crate::storm::history::History;
 use crate::storm::load::{self, BUCKET};
 use crate::storm::{chaos, observed, setting};
 
-const WRITERS: u64 = 6;
+const WRITERS: usize = 6;
 
-/// Sends each increment once. Counts those that were acknowledged, and returns how many more may count.
-async fn count(nodes: Vec<Client>, progress: Arc<load::Progress>, acknowledged: Arc<AtomicI64>) -> i64 {
-    let (mut unknown, mut ticks) = (0, tokio::time::interval(Duration::from_millis(20)));
-    for node in nodes.iter().cycle().take_while(|_| !progress.is_stopped.load(Relaxed)) {
+/// Sends each increment once. Returns how many were acknowledged, and how many more may count.
+async fn count(nodes: Vec<Client>, progress: Progress) -> (i64, i64) {
+    let (mut acknowledged, mut unknown, mut ticks) = (0, 0, tokio::time::interval(Duration::from_millis(20)));
+    for node in nodes.iter().cycle().take_while(|_| progress.is_running()) {
         ticks.tick().await;
         let options = PutOptions { timeout: Some(Duration::from_millis(500)), ..PutOptions::default() };
         match node.once().update_map(BUCKET, "hits", MapUpdate::new().add("", 1), options).await {
-            Ok(_) => _ = acknowledged.fetch_add(1, Relaxed),
+            Ok(_) => {
+                acknowledged += 1;
+                progress.count_success();
+            }
             Err(error) => unknown += i64::from(error.maybe_applied),
         }
     }
-    unknown
+    (acknowledged, unknown)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -37,15 +38,10 @@ async fn no_write_is_lost_no_value_returns_and_no_count_is_wrong() {
     let (seed, length) = (setting("SEED", 1), Duration::from_secs(setting("STORM_SECONDS", 15)));
     let shape = observed(Shape::of(3)).with("--reap-after", "5s").with("--region-delay", "20ms");
     let (mut clusters, link) = start(&shape, BUCKET).await;
-    let addresses: Vec<String> = clusters.iter().flat_map(|it| &it.nodes).map(|node| node.client.to_string()).collect();
-    let (progress, newest) = (Arc::new(load::Progress::default()), clusters[0].newest());
-    let write =
-        |writer| tokio::spawn(load::write(addresses.clone(), newest.clone(), writer, seed, Arc::clone(&progress)));
-    let writers: Vec<_> = (0..WRITERS).map(write).collect();
-    let nodes = clusters.iter().flat_map(|cluster| (0..3).map(|node| cluster.client_of(node))).collect();
-    let increments = Arc::<AtomicI64>::default();
-    let counter = tokio::spawn(count(nodes, Arc::clone(&progress), Arc::clone(&increments)));
-    let is_enough = || progress.is_enough() && increments.load(Relaxed) > 10;
+    let (writers, newest) = (load::Writers::start(&clusters, WRITERS, seed), clusters[0].newest());
+    let nodes = || clusters.iter().flat_map(|cluster| (0..3).map(|node| cluster.client_of(node))).collect();
+    let counter = Workload::start(1, |_, progress| count(nodes(), progress));
+    let is_enough = || writers.have_done_enough() && counter.successes() > 10;
     let [eu, us] = &mut clusters;
     let storms = async {
         let rng = SmallRng::seed_from_u64;
@@ -63,12 +59,8 @@ async fn no_write_is_lost_no_value_returns_and_no_count_is_wrong() {
         () = cuts => unreachable!("the cuts go on"),
     }
     link.set_cut(false);
-    progress.is_stopped.store(true, Relaxed);
-    let mut history = History::default();
-    for writer in writers {
-        history.join(writer.await.unwrap());
-    }
-    let (unknown, least) = (counter.await.unwrap(), increments.load(Relaxed));
+    let (history, counts) = tokio::join!(writers.finish(), counter.finish());
+    let (least, unknown) = counts[0];
     println!("{}; {least} increments acknowledged, {unknown} of unknown outcome", history.summary());
     assert!(history.acknowledged() > 100 && least > 10, "too little was acknowledged");
     let found = eventually("both regions show the same", async || {

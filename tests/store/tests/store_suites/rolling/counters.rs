@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 use driftkv_harness::cluster::{Cluster, eventually};
 use driftkv_harness::resp::{Connection, Reply};
+use driftkv_harness::workload::{Progress, Workload};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::JoinHandle;
 
 use crate::secured::redis::open_tls;
 
@@ -26,7 +26,7 @@ pub struct Login {
 /// A load that is running. It has one client for each node.
 pub struct Counters {
     state: Arc<State>,
-    clients: Vec<JoinHandle<()>>,
+    clients: Workload,
 }
 
 struct State {
@@ -35,7 +35,6 @@ struct State {
     is_unready: [AtomicBool; NODES],
     keys: [String; NODES],
     counts: [AtomicUsize; NODES],
-    is_stopped: AtomicBool,
 }
 
 impl Login {
@@ -59,9 +58,8 @@ impl Counters {
             is_unready: Default::default(),
             keys: std::array::from_fn(|client| format!("{prefix}-{client}")),
             counts: Default::default(),
-            is_stopped: AtomicBool::default(),
         });
-        Counters { clients: (0..NODES).map(|client| tokio::spawn(count(state.clone(), client))).collect(), state }
+        Counters { clients: Workload::start(NODES, |client, progress| count(state.clone(), client, progress)), state }
     }
 
     /// Says whether a node gets new connections.
@@ -74,7 +72,7 @@ impl Counters {
         let before = self.state.counts.each_ref().map(|count| count.load(Relaxed));
         for (count, before) in self.state.counts.iter().zip(before) {
             eventually("the counters go on", async || {
-                assert!(!self.clients.iter().any(JoinHandle::is_finished), "a Redis client has failed");
+                self.clients.assert_running();
                 (count.load(Relaxed) > before + NODES * INCREMENTS_PER_CONNECTION).then_some(())
             })
             .await;
@@ -83,19 +81,13 @@ impl Counters {
 
     /// Ends the load, and returns each key with its count.
     pub async fn finish(self) -> Vec<(String, usize)> {
-        self.state.is_stopped.store(true, Relaxed);
-        for client in self.clients {
-            client.await.expect("no Redis command fails");
-        }
+        self.clients.finish().await;
         self.state.keys.iter().cloned().zip(self.state.counts.iter().map(|count| count.load(Relaxed))).collect()
     }
 }
 
-async fn count(state: Arc<State>, client: usize) {
-    for node in (client..).map(|turn| turn % NODES) {
-        if state.is_stopped.load(Relaxed) {
-            return;
-        }
+async fn count(state: Arc<State>, client: usize, progress: Progress) {
+    for node in (client..).map(|turn| turn % NODES).take_while(|_| progress.is_running()) {
         let is_ready = || !state.is_unready[node].load(Relaxed);
         if is_ready()
             && let Err(error) = count_at(&state, client, node).await

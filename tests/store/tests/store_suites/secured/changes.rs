@@ -1,16 +1,13 @@
 //! Certificates, tokens and the mode change while a cluster serves.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use driftkv_client::v1::{ErrorCode, GetRequest, Intent, ReadMode};
 use driftkv_client::{Connector, Credentials, GetOptions, PutOptions, Session};
 use driftkv_harness::cluster::keyring::{Keyring, now};
 use driftkv_harness::cluster::{Cluster, Shape, eventually};
+use driftkv_harness::workload::{Progress, Workload};
 use driftkv_operator::spec::SecurityMode::{Disabled, Optional, Required};
 use driftkv_proto::security::tls::{self, Tls};
 use driftkv_proto::v1::kv_client::KvClient;
-use tokio::task::JoinSet;
 
 use super::{DAY, calls, one_node, reported, spec};
 
@@ -21,9 +18,9 @@ fn overwrite() -> PutOptions {
 }
 
 /// Writes and reads on one session, which repeats nothing. Returns how often.
-async fn keep_writing(session: Session, name: String, newest: GetOptions, stop: Arc<AtomicBool>) -> u64 {
+async fn keep_writing(session: Session, name: String, newest: GetOptions, progress: Progress) -> u64 {
     let mut round = 0;
-    while !stop.load(Ordering::Relaxed) {
+    while progress.is_running() {
         let (key, value) = (format!("{name}-{}", round % 16), round.to_string());
         session.put("carts", key.clone(), value.clone(), overwrite()).await.expect("a put");
         let read = session.get("carts", key, newest.clone()).await.expect("a get");
@@ -38,10 +35,10 @@ async fn keep_connecting(
     address: std::net::SocketAddr,
     ca: String,
     token: std::path::PathBuf,
-    stop: Arc<AtomicBool>,
+    progress: Progress,
 ) -> u64 {
     let (tls, mut round) = (Tls::new(tls::roots(&ca).unwrap(), None).unwrap(), 0);
-    while !stop.load(Ordering::Relaxed) {
+    while progress.is_running() {
         let get = GetRequest {
             bucket: "carts".to_owned(),
             key: "k".into(),
@@ -64,13 +61,14 @@ async fn no_request_fails_while_everything_changes(shape: Shape) {
         Cluster::start(keyring.secure(shape.with_variable("DRIFTKV_LOG_LEVEL", "info,driftkv_node::peers=debug")))
             .await;
     cluster.all_reach_each_other().await;
-    let (stop, mut load) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
+    let (first_ca, token) = (keyring.current.ca_pem(), keyring.folder("shop").join("token"));
+    let mut load = Workload::start(1, |_, progress| {
+        keep_connecting(cluster.nodes[0].client, first_ca.clone(), token.clone(), progress)
+    });
     for node in &cluster.nodes {
         let session = keyring.connector("shop").session(&node.client.to_string(), 8).await.unwrap();
-        load.spawn(keep_writing(session, node.name.clone(), cluster.newest(), Arc::clone(&stop)));
+        load.add(|progress| keep_writing(session, node.name.clone(), cluster.newest(), progress));
     }
-    let (first_ca, token) = (keyring.current.ca_pem(), keyring.folder("shop").join("token"));
-    load.spawn(keep_connecting(cluster.nodes[0].client, first_ca.clone(), token, Arc::clone(&stop)));
 
     keyring.settle(&cluster).await;
     let renewed = reported(&cluster.nodes[0], "it answers", |_| true).await.certificate_ends_ms / 1_000;
@@ -94,8 +92,7 @@ async fn no_request_fails_while_everything_changes(shape: Shape) {
     keyring.spec.users[0].tokens = vec![2];
     keyring.settle(&cluster).await;
 
-    stop.store(true, Ordering::Relaxed);
-    let rounds = load.join_all().await;
+    let rounds = load.finish().await;
     println!("rounds without a failure: {rounds:?}");
     assert!(rounds.iter().all(|rounds| *rounds > 20), "{rounds:?}");
     for node in &cluster.nodes {

@@ -7,12 +7,12 @@
 //! Not here: judging (`history`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_harness::cluster::{Cluster, eventually};
+use driftkv_harness::workload::{Progress, Workload};
 use driftkv_proto::client::{Client, GetOptions, PutOptions, Session};
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::{GetReply, PutReply, ReadMode};
@@ -30,17 +30,27 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(1);
 static NEXT: AtomicU64 = AtomicU64::new(1);
 
-/// What the writers share with their test.
-#[derive(Default)]
-pub struct Progress {
-    pub is_stopped: AtomicBool,
-    acknowledged: AtomicU64,
-}
+/// The writers of a storm.
+pub struct Writers(Workload<History>);
 
-impl Progress {
+impl Writers {
+    /// Starts `count` writers that know the nodes of all `clusters`.
+    pub fn start(clusters: &[Cluster], count: usize, seed: u64) -> Writers {
+        let addresses = || clusters.iter().flat_map(|it| &it.nodes).map(|node| node.client.to_string()).collect();
+        Writers(Workload::start(count, |writer, progress| {
+            write(addresses(), clusters[0].newest(), writer as u64, seed, progress)
+        }))
+    }
+
     /// Whether so many writes were acknowledged that a storm has proved something.
-    pub fn is_enough(&self) -> bool {
-        self.acknowledged.load(Ordering::Relaxed) > 100
+    pub fn have_done_enough(&self) -> bool {
+        self.0.successes() > 100
+    }
+
+    pub async fn finish(self) -> History {
+        let mut history = History::default();
+        self.0.finish().await.into_iter().for_each(|of_one| history.join(of_one));
+        history
     }
 }
 
@@ -90,20 +100,13 @@ impl Node {
 
 /// Writes until it is stopped. Returns what was written.
 /// `newest`: how to read what was acknowledged.
-pub async fn write(
-    addresses: Vec<String>,
-    newest: GetOptions,
-    writer: u64,
-    seed: u64,
-    progress: Arc<Progress>,
-) -> History {
+async fn write(addresses: Vec<String>, newest: GetOptions, writer: u64, seed: u64, progress: Progress) -> History {
     let is_leader_mode = newest.mode == ReadMode::Linearizable;
     let get = || GetOptions { timeout: Some(TIMEOUT), ..newest.clone() };
     let mut rng = SmallRng::seed_from_u64(seed.wrapping_mul(31).wrapping_add(writer));
     let mut nodes: Vec<Node> = addresses.iter().map(|address| Node::new(address, writer.is_multiple_of(2))).collect();
     let (mut history, mut seen) = (History::default(), BTreeMap::<String, Seen>::new());
-    let mut reported = 0;
-    while !progress.is_stopped.load(Ordering::Relaxed) {
+    while progress.is_running() {
         let chosen = rng.random_range(0..nodes.len());
         let node = &mut nodes[chosen];
         let key = format!("k{}", rng.random_range(0..KEYS));
@@ -114,16 +117,12 @@ pub async fn write(
                     seen.insert(key, Seen { values: values(&reply).collect(), context: reply.context });
                 }
             }
-            4 => one(node, key, true, &mut seen, &mut history).await,
+            4 => one(node, key, true, &mut seen, &mut history, &progress).await,
             5 if !is_leader_mode => {
                 seen.remove(&key);
-                one(node, key, false, &mut seen, &mut history).await;
+                one(node, key, false, &mut seen, &mut history, &progress).await;
             }
-            _ => one(node, key, false, &mut seen, &mut history).await,
-        }
-        if !progress.is_enough() {
-            let before = std::mem::replace(&mut reported, history.acknowledged() as u64);
-            progress.acknowledged.fetch_add(reported - before, Ordering::Relaxed);
+            _ => one(node, key, false, &mut seen, &mut history, &progress).await,
         }
         sleep(PAUSE).await;
     }
@@ -132,14 +131,24 @@ pub async fn write(
 
 /// Sends one put or delete with the context that the writer knows. Without a context it covers
 /// nothing.
-async fn one(node: &mut Node, key: String, is_delete: bool, seen: &mut BTreeMap<String, Seen>, history: &mut History) {
+async fn one(
+    node: &mut Node,
+    key: String,
+    is_delete: bool,
+    seen: &mut BTreeMap<String, Seen>,
+    history: &mut History,
+    progress: &Progress,
+) {
     let known = seen.remove(&key).unwrap_or_default();
     let id = NEXT.fetch_add(1, Ordering::Relaxed);
     let options = PutOptions { context: known.context, timeout: Some(TIMEOUT), ..PutOptions::default() };
     let value = (!is_delete).then_some(id);
     let Some(answer) = node.write(&key, value, options).await else { return };
     let outcome = match &answer {
-        Ok(_) => Outcome::Acknowledged,
+        Ok(_) => {
+            progress.count_success();
+            Outcome::Acknowledged
+        }
         Err(error) if error.maybe_applied => Outcome::MaybeApplied,
         Err(_) => Outcome::Refused,
     };
