@@ -8,7 +8,7 @@
 //!   a busy one. `whole` holds a map in one value, for a leader.
 //!
 //! An update goes through these steps:
-//! 1. It arrives as a put whose value is the update, and whose bucket has a hidden prefix (`Key::map`). The node
+//! 1. It arrives as a put that carries the update, and whose bucket has a hidden prefix (`Key::map`). The node
 //!    that was asked fills in the settings of the bucket, and `serve/kinds/map` checks it.
 //! 2. The coordinator reads R replicas and applies it. Then the state is replicated like any other.
 //! 3. Each replica settles the result of its merge. This file says what a read then shows.
