@@ -16,6 +16,8 @@ use crate::operator::Operator;
 use crate::report::say;
 use crate::site::{PATIENCE, TestCluster, image};
 
+/// A fault reaches the nodes through the operator. On a busy machine that can take seconds, and its phase must outlast it.
+const CUT: &str = "15s";
 const EXPERIMENT: &str = "\
 name: cut
 question: Is a write lost when one of three nodes is cut off?
@@ -100,7 +102,7 @@ pub fn experiments(_: &Operator) {
 /// Runs an experiment on the existing cluster `demo`, whose `spec.security` is `security`.
 pub fn on_a_secured_cluster(site: &TestCluster, security: &str) {
     let home = TempDir::new().unwrap();
-    let file = experiment(home.path(), "demo", &format!("{{security: {security}}}"), "3s");
+    let file = experiment(home.path(), "demo", &format!("{{security: {security}}}"), CUT);
     let (code, said) = run(site, &file, &home.path().join("closed"), &["--cluster", "demo"]);
     assert_eq!(code, 0, "{said:?}");
 }
@@ -114,7 +116,7 @@ fn fields() -> String {
 }
 
 fn made(site: &TestCluster, home: &Path) {
-    let (file, out) = (experiment(home, "lab", &fields(), "6s"), home.join("made"));
+    let (file, out) = (experiment(home, "lab", &fields(), CUT), home.join("made"));
     let (code, said) = run(site, &file, &out, &[]);
     assert_eq!(code, 0, "{said:?}");
     let faults = faults(&out);
@@ -156,7 +158,7 @@ fn stopped(site: &TestCluster, home: &Path, name: &str, fields: &str, flags: &[&
 }
 
 fn there(site: &TestCluster, home: &Path) {
-    let (file, out) = (experiment(home, "demo", "{replicationFactor: 3}", "5s"), home.join("there"));
+    let (file, out) = (experiment(home, "demo", "{replicationFactor: 3}", CUT), home.join("there"));
     let (code, said) = run(site, &file, &out, &["--cluster", "demo"]);
     assert_eq!(code, 0, "{said:?}");
     assert!(site.seen()["metadata"]["annotations"]["chaos.driftkv.io/experiment"].is_null(), "its annotation is gone");
