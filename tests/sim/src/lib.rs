@@ -7,13 +7,12 @@
 //!   judged.
 //! - `facts`: what was seen in messages, on synced disks and by clients.
 //! - `invariants`: what must hold in every run, with one invariant per file.
-//! - `regions`: runs with several clusters, which have a world and an oracle of their own.
+//! - `run::regions`: runs with several clusters, which have a world and an oracle of their own.
 //! - `trace`: a run as text.
 #![allow(clippy::indexing_slicing, clippy::expect_used)]
 
 pub mod facts;
 pub mod invariants;
-pub mod regions;
 pub mod run;
 pub mod trace;
 pub mod world;

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use driftkv_sim::invariants::redis::RedisCounts;
 use driftkv_sim::invariants::values::ValueCounts;
-use driftkv_sim::regions::RegionCounts;
+use driftkv_sim::run::regions::RegionCounts;
 use driftkv_sim::run::{Counts, Mode, Options, Outcome, check_with, run, scenes};
 
 #[global_allocator]

@@ -102,7 +102,7 @@ scenes! {
 
 /// The names of all scenes.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    SCENES.iter().chain(redis::scenes::SCENES).map(|(name, ..)| *name).chain(crate::regions::scenes::names())
+    SCENES.iter().chain(redis::scenes::SCENES).map(|(name, ..)| *name).chain(crate::run::regions::scenes::names())
 }
 
 /// Plays the scene with this name, if there is one.
@@ -110,7 +110,7 @@ pub fn play(name: &str, options: Options) -> Option<Outcome> {
     let find = |scenes: &[Scene]| scenes.iter().find(|(known, ..)| *known == name).copied();
     let of_redis = find(redis::scenes::SCENES);
     let Some((_, set, script)) = of_redis.or_else(|| find(SCENES)) else {
-        return crate::regions::scenes::play(name, options);
+        return crate::run::regions::scenes::play(name, options);
     };
     let mut stage = Stage::new(set, of_redis.is_some(), options);
     script(&mut stage);

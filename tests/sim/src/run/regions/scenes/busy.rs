@@ -6,9 +6,9 @@ use driftkv_core::message::Message;
 
 use super::counter;
 use crate::invariants::Invariant;
-use crate::regions::faults::{recover, restart};
-use crate::regions::stage::Stage;
-use crate::regions::world::Answer;
+use crate::run::regions::faults::{recover, restart};
+use crate::run::regions::stage::Stage;
+use crate::run::regions::world::Answer;
 
 /// Each restart leaves a per-actor count behind, and the map is never at rest.
 pub(super) fn a_busy_map_goes_through_rollouts_in_two_regions(stage: &mut Stage) {
