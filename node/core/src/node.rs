@@ -224,19 +224,23 @@ impl Node {
 
     /// The latest time at which the node wants its next `Tick`.
     pub fn next_wake(&self) -> Time {
-        let operation = self.shared.timers.next();
+        let operation = self.shared.timers.next().filter(|_| !planted(Bug::NoWakeForDeadlines));
         let housekeeping = self
             .antientropy
             .next_wake(self.shared.now())
             .min(self.shared.now().plus(self.shared.settings.probe_interval_ms));
+        let housekeeping = self.handover.wake().map_or(housekeeping, |at| at.min(housekeeping));
+        // A timer that no tick runs would stay due, and keep the driver busy.
+        if !self.runs_timers() && !planted(Bug::HaltedNodeSpins) {
+            return housekeeping;
+        }
         let swim = self.shared.peers.membership.as_ref().and_then(Membership::next_timer);
         [
             operation,
             swim,
-            self.changes.wake(&self.shared),
-            self.lead.wake(&self.shared),
-            self.watches.wake(&self.shared),
-            self.handover.wake(),
+            self.changes.wake(&self.shared).filter(|_| !planted(Bug::NoWakeForVotes)),
+            self.lead.wake(&self.shared).filter(|_| !planted(Bug::NoWakeForHeartbeats)),
+            self.watches.wake(&self.shared).filter(|_| !planted(Bug::NoWakeForWatches)),
             self.regions.wake(&self.shared),
             self.rebalancing.wake(&self.shared, &self.admission),
             self.reaping.wake(&self.shared, &self.admission),
@@ -427,9 +431,13 @@ impl Node {
         }
     }
 
+    fn runs_timers(&self) -> bool {
+        self.shared.halted.is_none() && self.shared.restoring().is_none()
+    }
+
     fn on_tick(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         self.handover.tick(&mut self.shared);
-        if self.shared.halted.is_some() || self.shared.restoring().is_some() {
+        if !self.runs_timers() {
             return Ok(());
         }
         backup::tick_hold(store, &mut self.shared);

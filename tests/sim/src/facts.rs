@@ -17,6 +17,7 @@ use driftkv_core::record::Record;
 use driftkv_core::store::Space;
 use driftkv_core::time::Time;
 
+use crate::world::clusters::context_in;
 use crate::world::disk::Write;
 use crate::world::{MACHINES_MAX, PARTITIONS, incarnation, index};
 
@@ -57,7 +58,7 @@ pub struct Mint {
 /// highest counter, which includes all lower ones.
 pub type Tops = BTreeMap<(Key, Actor), u64>;
 
-/// Everything that was seen in one run.
+/// Everything that was seen of one cluster.
 pub struct Facts {
     /// The newest layout that any node has adopted.
     pub layout: Layout,
@@ -185,6 +186,24 @@ impl Facts {
     /// The partitions of the hints on the synced disk of `node`.
     pub fn hinted(&self, node: usize) -> impl Iterator<Item = PartitionId> {
         self.held[node].range((Space::Hints, Bytes::new())..).map(|(_, (key, _))| key.partition(PARTITIONS))
+    }
+
+    /// Records a new put, whose client has `seen` the values of these puts.
+    pub fn note_put(&mut self, put: &Put, seen: &BTreeSet<RequestId>) {
+        let context = context_in(put.write.context(), &put.key).expect("a token that was given for this key");
+        let (put, seen, attempts, refusals, primaries) = (put.clone(), seen.clone(), 1, 0, 0);
+        self.sent
+            .insert(put.request, Sent { put, context, seen, attempts, refusals, is_acknowledged: false, primaries });
+    }
+
+    /// Records the puts that another cluster knows of. This one may get their values, but has promised nothing.
+    pub fn inherit_puts(&mut self, other: &Facts) {
+        other.sent.values().for_each(|sent| self.note_put(&sent.put, &sent.seen));
+    }
+
+    /// Whether `node` was a member of the first layout.
+    pub fn is_founder(&self, node: usize) -> bool {
+        self.layouts.values().next().is_some_and(|first| first.member(incarnation(node)).is_some())
     }
 
     /// Records a request of a client.

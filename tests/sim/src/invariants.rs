@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_core::causality::State;
+use driftkv_core::causality::{Context, State};
 use driftkv_core::config::ClusterConfig;
-use driftkv_core::effect::{AdminReply, Event, Failure, Input, Reply, Request};
+use driftkv_core::effect::{AdminReply, Event, Failure, Input, Put, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::Layout;
 use driftkv_core::message::{Envelope, Message};
@@ -38,6 +38,7 @@ mod reaping_keeps_the_rules;
 mod records_stay_small;
 pub mod redis;
 mod refusals_are_true;
+pub mod regions;
 mod retries_are_recognised;
 mod states_only_grow;
 mod unseen_siblings_stay;
@@ -62,7 +63,7 @@ impl std::fmt::Display for Breach {
     }
 }
 
-/// Watches one run and checks the invariants.
+/// Watches one cluster and checks the invariants.
 pub struct Judge {
     /// Everything that was seen.
     pub facts: Facts,
@@ -79,6 +80,8 @@ pub struct Judge {
     pub has_moves: bool,
     /// Whether keys are reaped at once. Retries may then run again, and values go without a delete.
     pub is_reaping: bool,
+    /// Whether states and contexts also come from other clusters.
+    pub has_regions: bool,
     /// What was reaped.
     pub reaps: nothing_is_revived::Reaps,
     /// What was damaged.
@@ -103,6 +106,7 @@ impl Judge {
             redis: None,
             has_moves: false,
             is_reaping: false,
+            has_regions: false,
             reaps: Default::default(),
             damage: Default::default(),
             grants: Default::default(),
@@ -235,6 +239,10 @@ impl Judge {
     }
 
     fn state_seen(&mut self, key: &Key, state: &State) {
+        // One update writes several dots, and reaping makes up further ones. The oracles judge those.
+        if key.has_items() {
+            return;
+        }
         let broken = one_dot_one_value::check(key, state, &self.facts);
         self.all(Invariant::OneDotOneValue, broken);
         let broken = one_request_one_write::minted(key, state, &self.facts);
@@ -360,10 +368,18 @@ impl Judge {
         self.all(Invariant::RetriesAreRecognised, broken);
         if let Err(Failure::BadContext(why)) = outcome.as_ref().map_err(Failure::cause)
             && token < FORGED
+            && !self.may_be_foreign(token)
         {
             self.breach(Invariant::ContextsStayValid, format!("n{node} refuses a context: {why}"));
         }
         self.note_outcome(token, outcome);
+    }
+
+    /// Whether a request may have the context or the bookmark of another region, which need not be linked.
+    fn may_be_foreign(&self, token: u64) -> bool {
+        let is_foreign =
+            |put: &Put| Context::from_token(put.write.context(), self.facts.layout.cluster_id, &put.key).is_err();
+        self.has_regions && self.facts.put_of(token).is_none_or(is_foreign)
     }
 
     fn note_outcome(&mut self, token: u64, outcome: &Result<Reply, Failure>) {

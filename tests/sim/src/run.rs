@@ -3,17 +3,20 @@
 //! The seed decides everything: the cluster (`shape`), the requests of the clients (`clients`), the
 //! changes of the layout (`operators`) and of the members (`churn`), and the faults (`faults`).
 //! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
-//! In others, disks are copied (`stale_copies`). Runs with `maps` and with `redis` keys have their own course.
+//! In others, disks are copied (`stale_copies`). Runs with `maps`, `redis` keys and `regions` have their own course.
 //! Every kind of run can have damaged records too (`damage`), and clients that watch (`world/watchers`).
 
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
 
 use crate::invariants::redis::RedisCounts;
+use crate::invariants::regions::RegionCounts;
 use crate::invariants::values::ValueCounts;
 use crate::invariants::{Breach, Invariant, Judge};
 use crate::trace::Trace;
-use crate::world::{World, layout};
+use crate::world::World;
+use crate::world::clusters::Region;
+use crate::world::watchers::WATCHERS;
 
 mod ambush;
 mod backup;
@@ -26,26 +29,26 @@ mod forger;
 mod history;
 mod hunt;
 mod led;
+mod linearizable;
 mod losses;
 mod maps;
 mod operators;
 mod redis;
-pub mod regions;
+mod regions;
+pub mod scenes;
 mod sequel;
 mod shape;
+mod stage;
 mod stale_copies;
 use churn::Churn;
 use clients::Clients;
-pub(crate) use converge::is_reapable;
 use damage::Damage;
 use faults::Faults;
 pub(crate) use forger::FORGED;
 use forger::Forger;
 use hunt::Hunt;
 use led::Led;
-pub use maps::scenes;
 use operators::Operators;
-use regions::RegionCounts;
 use sequel::Cast;
 use shape::Shape;
 use stale_copies::StaleCopies;
@@ -185,12 +188,7 @@ pub fn key(n: u32) -> Key {
 }
 
 /// Runs `seed`. The error says what is wrong, including a panic, and how to replay the run.
-pub fn check(seed: u64, mode: Mode) -> Result<Counts, String> {
-    check_with(seed, Options { mode, ..Options::default() })
-}
-
-/// The same with any options.
-pub fn check_with(seed: u64, options: Options) -> Result<Counts, String> {
+pub fn check(seed: u64, options: Options) -> Result<Counts, String> {
     let outcome = std::panic::catch_unwind(|| run(seed, options));
     let why = match outcome {
         Ok(outcome) => match outcome.breaches.first() {
@@ -220,14 +218,13 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     if shape.is_leader_mode {
         return run_led(seed, shape, options);
     }
-    let judge = Judge::new(layout(shape.config), shape.config, options.only);
-    let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(options.is_traced));
+    let mut world = begin(seed, shape, options);
     start_watchers(&mut world, shape, options);
     let (mut clients, mut forger) = (Clients::new(shape), Forger::new(shape));
     let (mut faults, mut operators) = (Faults::new(shape), Operators::new(shape));
     let (mut churn, mut stale_copies) = (Churn::new(shape), StaleCopies::new(shape));
     let mut damage = Damage::new(seed, shape, options.has_damage);
-    while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
+    while world.now < Time(SAFETY_MS) && world.advance() {
         clients.hear(&mut world);
         clients.act(&mut world);
         forger.act(&mut world);
@@ -239,11 +236,11 @@ pub fn run(seed: u64, options: Options) -> Outcome {
             faults.disturb(&mut world);
         }
     }
-    if let Some(node) = world.judge.facts.set_back {
-        faults.recover(&mut world);
+    if let Some(node) = world.facts().set_back {
+        world.recover();
         stale_copies::judge_without(&mut world, node, shape.keys, |world| clients.only_hear(world));
-    } else if world.judge.breaches.is_empty() {
-        faults.recover(&mut world);
+    } else if world.is_sound() {
+        world.recover();
         converge::converge(&mut world, shape.keys, |world| {
             clients.only_hear(world);
             churn.repair(world);
@@ -252,36 +249,23 @@ pub fn run(seed: u64, options: Options) -> Outcome {
         Cast { shape, clients: &mut clients, faults: &mut faults, churn: &mut churn }.play(&mut world);
         world.judge_watchers();
         for what in clients.history.broken() {
-            world.judge.breach(Invariant::PromisesAreKept, what);
+            world.breach(Invariant::PromisesAreKept, what);
         }
     }
-    let sent = &world.judge.facts.sent;
-    let counts = Counts {
-        puts: sent.len(),
-        acknowledged: sent.values().filter(|s| s.is_acknowledged).count(),
-        gets: clients.gets_answered,
-        returned_by_retry: world.judge.facts.returned_by_retry,
-        layouts: world.judge.layouts_changed(),
-        gone: gone(&world),
-        reaped: world.judge.reaps.counts,
-        restored: world.judge.was_restored().into(),
-        damage: world.judge.damage.counts,
-        watches: world.watchers.counts,
-        ..Counts::default()
-    };
-    Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
+    let mut outcome = end(world);
+    outcome.counts.gets = clients.gets_answered;
+    outcome
 }
 
 /// The same for a cluster with a leader.
 fn run_led(seed: u64, shape: Shape, options: Options) -> Outcome {
-    let judge = Judge::new(layout(shape.config), shape.config, options.only);
-    let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(options.is_traced));
+    let mut world = begin(seed, shape, options);
     start_watchers(&mut world, shape, options);
     let (mut clients, mut faults, mut operators) = (Led::new(shape), Faults::new(shape), Operators::new(shape));
     let mut hunt = shape.hunts_leaders.then(Hunt::new);
     let (mut churn, mut stale_copies) = (Churn::new(shape), StaleCopies::new(shape));
     let mut damage = Damage::new(seed, shape, options.has_damage);
-    while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
+    while world.now < Time(SAFETY_MS) && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
         churn.act(&mut world);
@@ -295,8 +279,8 @@ fn run_led(seed: u64, shape: Shape, options: Options) -> Outcome {
             }
         }
     }
-    if world.judge.breaches.is_empty() {
-        faults.recover(&mut world);
+    if world.is_sound() {
+        world.recover();
         converge::settle(&mut world, shape.keys, |world| {
             clients.hear(world, false);
             churn.repair(world);
@@ -306,27 +290,49 @@ fn run_led(seed: u64, shape: Shape, options: Options) -> Outcome {
         world.judge_watchers();
         clients.judge(&mut world);
     }
-    let counts = Counts {
-        acknowledged: clients.answered,
-        layouts: world.judge.layouts_changed(),
-        gone: gone(&world),
-        reaped: world.judge.reaps.counts,
-        restored: world.judge.was_restored().into(),
-        damage: world.judge.damage.counts,
-        watches: world.watchers.counts,
-        ..Counts::default()
-    };
-    Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
+    let mut outcome = end(world);
+    outcome.counts.acknowledged = clients.answered;
+    outcome
+}
+
+/// A world with the one cluster of this shape. Runs with regions add their clusters themselves.
+fn begin(seed: u64, shape: Shape, options: Options) -> World {
+    let mut world = World::new(seed, shape.tuning, options.only, Trace::new(options.is_traced));
+    if !world.has_regions() {
+        world.add_cluster(shape.config, Region::default());
+    }
+    world
 }
 
 fn start_watchers(world: &mut World, shape: Shape, options: Options) {
     if options.has_watches {
-        world.start_watchers(&(0..shape.keys).map(key).collect::<Vec<_>>());
+        world.start_watchers(WATCHERS, &(0..shape.keys).map(key).collect::<Vec<_>>());
     }
 }
 
-fn gone(world: &World) -> [usize; 3] {
-    let facts = &world.judge.facts;
+fn end(world: World) -> Outcome {
+    let mut counts = Counts { watches: world.watchers.counts, ..Counts::default() };
+    if world.has_regions() {
+        counts.regions = RegionCounts { watches: world.watchers.counts[0], ..world.oracle.counts };
+    }
+    world.clusters.iter().for_each(|cluster| counts.add(counts_of(&cluster.judge)));
+    Outcome { breaches: world.breaches().cloned().collect(), trace: world.trace.lines(), counts }
+}
+
+fn counts_of(judge: &Judge) -> Counts {
+    let facts = &judge.facts;
     let left = facts.layout.former.iter().filter(|former| !former.is_lost).count();
-    [left, facts.lost.iter().count() + facts.also_lost.len(), facts.rolled_back.is_some().into()]
+    Counts {
+        puts: facts.sent.len(),
+        acknowledged: facts.sent.values().filter(|sent| sent.is_acknowledged).count(),
+        returned_by_retry: facts.returned_by_retry,
+        layouts: judge.layouts_changed(),
+        gone: [left, facts.lost.iter().count() + facts.also_lost.len(), facts.rolled_back.is_some().into()],
+        reaped: judge.reaps.counts,
+        restored: judge.was_restored().into(),
+        values: judge.values.as_ref().map(|values| values.counts).unwrap_or_default(),
+        redis: judge.redis.as_ref().map(|redis| redis.counts).unwrap_or_default(),
+        damage: judge.damage.counts,
+        ..Counts::default()
+    }
 }

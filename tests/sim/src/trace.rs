@@ -3,7 +3,7 @@
 //! Two runs of the same seed give the same lines, byte for byte.
 
 use bytes::Bytes;
-use driftkv_core::causality::{Actor, Context, Dot, Part, Payload, State, Sum};
+use driftkv_core::causality::{Actor, Dot, Part, Payload, State, Sum};
 use driftkv_core::effect::{Failure, Put, ReadMode, Reply, Request, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::{Layout, Slot};
@@ -13,7 +13,8 @@ use driftkv_core::redis::{Step, Transaction};
 use driftkv_core::time::Time;
 use driftkv_core::{decode_forwarded_outcome, decode_forwarded_put};
 
-use crate::world::{CLUSTER, index, is_node};
+use crate::world::clusters::context_in;
+use crate::world::{index, is_node};
 
 /// The length of the generation with which the name of each item of a Redis key begins.
 const GENERATION_BYTES: usize = 17;
@@ -144,7 +145,7 @@ fn state_of(bytes: &Bytes) -> String {
 }
 
 fn context(token: &Bytes, key: &Key) -> String {
-    let tops = Context::from_token(token, CLUSTER, key).unwrap_or_default();
+    let tops = context_in(token, key).unwrap_or_default();
     let tops: Vec<String> = tops.0.iter().map(|(a, top)| format!("{}:{top}", actor(*a))).collect();
     format!("<{}>", tops.join(" "))
 }

@@ -1,4 +1,4 @@
-//! The simulated cluster: its machines, disks and network, and the queue of events.
+//! One or more simulated clusters: their machines, disks and network, and the queue of events.
 //! Invariant: one seeded generator makes all random choices, and events are ordered by time and
 //! number. So the same seed gives the same run.
 //! Not here: the effect of each event (`events`), faults (`faults`), clients and the phases of a
@@ -9,21 +9,24 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use driftkv_core::causality::State;
 use driftkv_core::config::{ClusterConfig, Mode};
-use driftkv_core::effect::{AdminRequest, DamagedKey, Failure, Input, Reply};
-use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key, RequestId};
-use driftkv_core::layout::{Layout, Member};
-use driftkv_core::node::Settings;
+use driftkv_core::effect::{DamagedKey, Failure, Input, Reply};
+use driftkv_core::id::{CommitNo, Incarnation, Key, RequestId};
+use driftkv_core::layout::Member;
+use driftkv_core::message::Message;
+use driftkv_core::node::{Node, Settings};
 use driftkv_core::record::Record;
 use driftkv_core::store::Space;
 use driftkv_core::time::Time;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::invariants::Judge;
+use crate::invariants::Invariant;
+use crate::invariants::regions::Oracle;
 use crate::trace::Trace;
 
 pub mod backups;
 pub mod buckets;
+pub mod clusters;
 pub mod copies;
 mod damage;
 pub mod disk;
@@ -33,16 +36,20 @@ pub mod machine;
 mod members;
 pub mod network;
 mod planted;
+pub mod regions;
 mod slow_links;
+mod timers;
+pub mod wan;
 pub mod watchers;
 use buckets::MapTuning;
+use clusters::Cluster;
 use machine::Machine;
-use network::Network;
+use network::{Network, Recorded};
+use regions::RegionTuning;
 use slow_links::SlowLinks;
+use wan::{Crossing, Wan};
 use watchers::Watchers;
 
-/// The id of the cluster in every simulated run.
-pub const CLUSTER: ClusterId = ClusterId(77);
 /// The number of partitions of the ring.
 pub const PARTITIONS: u32 = 8;
 
@@ -55,12 +62,8 @@ pub const WRITERS_MAX: usize = 256;
 /// The token of the bootstraps, which must succeed.
 const BOOTSTRAP: u64 = 0;
 
-/// Gets ask only R owners if the seed leaves one of these remainders of 31, and otherwise all. The seeds that
-/// scenarios and planted bugs name lose their meaning if their side changes.
-const ASKING_FEW: [u64; 16] = [0, 1, 2, 4, 5, 6, 9, 10, 11, 12, 15, 16, 17, 24, 27, 29];
-
-/// The time between two ticks of a node, in milliseconds.
-const TICK_MS: u64 = 10;
+/// Clients and faults act after each event. So many milliseconds pass at most without one, also while all nodes sleep.
+const TURN_MS: u64 = 4;
 
 /// The speed of disks and of anti-entropy, a limit that real clusters hardly ever meet, and old releases.
 #[derive(Clone, Copy, Debug)]
@@ -79,6 +82,10 @@ pub struct Tuning {
     pub bandwidth: Option<u64>,
     /// What differs if the run has maps.
     pub maps: Option<MapTuning>,
+    /// What differs if the run has regions.
+    pub regions: Option<RegionTuning>,
+    /// Whether a script decides everything. No message is then lost, late or doubled by chance.
+    pub is_scripted: bool,
 }
 
 /// An event that will happen at a certain time.
@@ -86,11 +93,13 @@ enum Due {
     Arrive { from: usize, to: usize, boots: (u32, u32), bytes: Bytes },
     Step { node: usize },
     Synced { node: usize, boot: u32, commit: CommitNo },
-    Tick { node: usize },
+    Cross(Crossing),
+    Timer { node: usize },
+    Turn,
     Watchers,
 }
 
-/// The simulated cluster.
+/// All clusters of a run.
 pub struct World {
     /// The simulated time in milliseconds.
     pub now: Time,
@@ -106,13 +115,22 @@ pub struct World {
     pub watchers: Watchers,
     /// The trace of the run.
     pub trace: Trace,
-    /// Observes every event and checks the invariants.
-    pub judge: Judge,
+    /// The clusters, in the order of their creation.
+    pub clusters: Vec<Cluster>,
+    /// All that lies between them.
+    pub wan: Wan,
+    /// Checks the invariants that span several regions.
+    pub oracle: Oracle,
+    /// How the waits for other regions have ended, with their tokens.
+    pub waits: Vec<(u64, Result<(), Failure>)>,
+    /// The messages that have passed the test of [`World::record`].
+    pub recorded: Vec<Recorded>,
+    is_recorded: fn(&Message) -> bool,
+    only: Option<Invariant>,
     seed: u64,
     network: Network,
     slow_links: SlowLinks,
     machines: Vec<Machine>,
-    config: ClusterConfig,
     tuning: Tuning,
     due: BTreeMap<(Time, u64), Due>,
     next: u64,
@@ -146,25 +164,9 @@ pub fn member(i: usize) -> Member {
     }
 }
 
-/// The layout of the cluster, with all nodes spread over three zones.
-pub fn layout(config: ClusterConfig) -> Layout {
-    let members = (0..config.replicas as usize).map(member).collect();
-    let layout = Layout::first(CLUSTER, PARTITIONS, config.replication_factor, members).expect("a valid layout");
-    layout.in_mode(config.mode).expect("with a leader, all members own all keys")
-}
-
 impl World {
-    /// Creates a cluster, starts its nodes and sends each the bootstrap.
-    pub fn new(seed: u64, config: ClusterConfig, tuning: Tuning, mut judge: Judge, trace: Trace) -> World {
-        judge.is_reaping = tuning.reaps;
-        if let Some(maps) = tuning.maps.filter(|_| config.mode == Mode::Leaderless) {
-            if maps.serves_redis {
-                judge.watch_redis();
-            } else {
-                judge.watch_values(if tuning.reaps { maps.reap_after_ms } else { u64::MAX });
-            }
-        }
-        let layout = judge.facts.layout.clone();
+    /// A world without clusters. It checks all invariants, or only one if `only` names it.
+    pub fn new(seed: u64, tuning: Tuning, only: Option<Invariant>, trace: Trace) -> World {
         let mut world = World {
             now: Time(1),
             rng: SmallRng::seed_from_u64(seed),
@@ -173,24 +175,33 @@ impl World {
             requests: BTreeMap::new(),
             watchers: Watchers::default(),
             trace,
-            judge,
+            clusters: Vec::new(),
+            wan: Wan::default(),
+            oracle: Oracle::new(only),
+            waits: Vec::new(),
+            recorded: Vec::new(),
+            is_recorded: |_| false,
+            only,
             seed,
             network: Network::default(),
             slow_links: SlowLinks::new(tuning.bandwidth),
-            machines: (0..config.replicas as usize)
-                .map(|node| Machine { is_old: node < tuning.old_nodes, ..Machine::default() })
-                .collect(),
-            config,
+            machines: Vec::new(),
             tuning,
             due: BTreeMap::new(),
             next: 0,
         };
-        for node in 0..world.count() {
-            world.start(node);
-            let request = AdminRequest::Bootstrap(layout.clone());
-            world.input(node, Input::Admin { token: BOOTSTRAP, request });
-        }
+        world.after(TURN_MS, Due::Turn);
         world
+    }
+
+    /// Adds a line to the trace.
+    pub fn note(&mut self, line: impl FnOnce() -> String) {
+        self.trace.note(self.now, line);
+    }
+
+    /// What the clock of a node shows.
+    pub fn clock(&self, node: usize) -> Time {
+        self.machines[node].clock.read(self.now)
     }
 
     /// The number of nodes.
@@ -205,12 +216,12 @@ impl World {
 
     /// Whether the node takes the requests of clients.
     pub fn is_serving(&self, node: usize) -> bool {
-        self.machines[node].node.as_ref().is_some_and(driftkv_core::node::Node::is_serving)
+        self.machines[node].node.as_ref().is_some_and(Node::is_serving)
     }
 
-    /// Whether no request is under way on any node.
+    /// Whether no request is under way on any node of a wanted cluster.
     pub fn is_idle(&self) -> bool {
-        self.machines.iter().filter_map(|m| m.node.as_ref()).all(driftkv_core::node::Node::is_idle)
+        self.present().into_iter().filter_map(|node| self.machines[node].node.as_ref()).all(Node::is_idle)
     }
 
     fn after(&mut self, ms: u64, due: Due) {
@@ -219,12 +230,13 @@ impl World {
     }
 
     fn settings(&self, node: usize) -> Settings {
-        let mut settings = Settings::new(incarnation(node), self.config);
-        settings.seed = self.seed ^ node as u64 ^ u64::from(self.machines[node].boot) << 32;
+        let config = self.config(node);
+        let mut settings = Settings::new(incarnation(node), config);
+        settings.seed = self.seed ^ (node as u64) << 48 ^ u64::from(self.machines[node].boot) << 32;
         settings.replica_timeout_ms = 120;
-        settings.gets_ask_all = !ASKING_FEW.contains(&(self.seed % 31));
+        settings.gets_ask_all = self.seed % 31 % 2 == 1;
         // Some requests live long enough to wait for the next leader.
-        let is_patient = self.config.mode != Mode::Leaderless && self.seed.is_multiple_of(2);
+        let is_patient = config.mode != Mode::Leaderless && self.seed.is_multiple_of(2);
         settings.timeout_ms = if is_patient { 3_000 } else { 600 };
         settings.hint_interval_ms = 200;
         settings.probe_interval_ms = 60;
@@ -239,7 +251,8 @@ impl World {
         if self.tuning.reaps {
             (settings.reap_after_ms, settings.reap_interval_ms, settings.dead_writers_max) = (10, 20, DEAD_WRITERS_MAX);
             // Some nodes have to find most keys on their disks.
-            settings.reap_keys_max = if self.seed.is_multiple_of(7) { 4 } else { 1_000 };
+            settings.reap_keys_max =
+                if self.seed.is_multiple_of(7) && !(self.has_regions() && self.tuning.is_scripted) { 4 } else { 1_000 };
         }
         if let Some(maps) = self.tuning.maps {
             (settings.probe_interval_ms, settings.serves_redis) = (100, maps.serves_redis);
@@ -248,7 +261,17 @@ impl World {
                 (settings.reap_after_ms, settings.dead_writers_max) = (maps.reap_after_ms, maps.dead_writers_max);
             }
         }
+        if let Some(regions) = self.tuning.regions {
+            (settings.probe_interval_ms, settings.region_interval_ms, settings.reap_interval_ms) = (200, 150, 30);
+            (settings.buckets, settings.serves_redis) = (self.buckets(node), true);
+            (settings.reap_after_ms, settings.pending_keys_max) = (regions.reap_after_ms, regions.pending_keys_max);
+            settings.full_sync_interval_ms = regions.full_sync_interval_ms;
+        }
         settings
+    }
+
+    fn config(&self, node: usize) -> ClusterConfig {
+        self.judge_of(node).facts.config
     }
 
     fn input(&mut self, node: usize, input: Input) {
@@ -267,15 +290,22 @@ impl World {
         }
     }
 
-    /// The state of `key` on each of its owners, as (node, state).
+    /// The state of `key` on each of its owners in all wanted clusters, as (node, state).
     pub fn stored(&self, key: &Key) -> Vec<(usize, State)> {
-        let owners = self.judge.facts.layout.owners_of(key.partition(PARTITIONS)).map(|m| index(m.incarnation));
+        let owners = self.wanted().into_iter().flat_map(|cluster| self.owners(cluster, key));
+        owners.map(|node| (node, self.state(node, key))).collect()
+    }
+
+    /// The owners of a key in one cluster, in the order of their row.
+    pub fn owners(&self, cluster: usize, key: &Key) -> Vec<usize> {
+        self.layout(cluster).owners_of(key.partition(PARTITIONS)).map(|owner| index(owner.incarnation)).collect()
+    }
+
+    /// The state of `key` in the record of a node.
+    pub fn state(&self, node: usize, key: &Key) -> State {
         let place = key.storage_key();
-        let state = |node: usize| {
-            let bytes = self.disk(node).written(Space::Data).get(&place).cloned();
-            (node, bytes.map(|b| Record::decode(&place, b).expect("a whole record").state).unwrap_or_default())
-        };
-        owners.map(state).collect()
+        let bytes = self.disk(node).written(Space::Data).get(&place).cloned();
+        bytes.map(|bytes| Record::decode(&place, bytes).expect("a whole record").state).unwrap_or_default()
     }
 
     /// The hints that all members hold, as (holder, target, bytes).

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use driftkv_sim::run::{Counts, Mode, Options, check, check_with, run, scenes};
+use driftkv_sim::run::{Counts, Mode, Options, check, run, scenes};
 
 fn percent() -> u64 {
     std::env::var("SEEDS_PERCENT").map_or(100, |text| text.parse().expect("SEEDS_PERCENT is a number"))
@@ -24,7 +24,7 @@ fn mode(mode: Mode) -> Options {
 /// rare events have happened often enough, which only the full number of seeds can promise.
 fn hold(count: u64, options: &[Options], has_met_its_cases: impl Fn(&Counts) -> bool) {
     let mut all = Counts::default();
-    let runs = options.iter().flat_map(|options| seeds(count).map(|seed| check_with(seed, *options)));
+    let runs = options.iter().flat_map(|options| seeds(count).map(|seed| check(seed, *options)));
     let broken: Vec<String> = runs.filter_map(|run| run.map(|counts| all.add(counts)).err()).collect();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
     assert_ne!(all, Counts::default(), "nothing has happened");
@@ -126,68 +126,6 @@ fn every_scene_ends_well() {
             scope.spawn(play);
         }
     });
-}
-
-#[test]
-fn repairs_that_cross_each_drop_do_not_put_reaping_off_for_longer_and_longer() {
-    assert_eq!(check(52_392, Mode::Maps).err(), None);
-}
-
-#[test]
-fn a_late_answer_to_a_lost_boot_lets_no_disk_pass_the_fence() {
-    assert_eq!(check(22_735, Mode::Maps).err(), None);
-}
-
-#[test]
-fn a_first_attempt_at_a_cut_node_does_not_count_long_after_its_retry() {
-    assert_eq!(check(46_829, Mode::Maps).err(), None);
-}
-
-#[test]
-fn a_stand_in_may_confirm_the_retry_of_a_put_whose_writer_was_reaped() {
-    assert_eq!(check(1243, Mode::Reaping).err(), None);
-}
-
-#[test]
-fn a_disk_that_was_set_back_may_forget_a_put_that_is_repeated() {
-    assert_eq!(check(986, Mode::Copies).err(), None);
-}
-
-#[test]
-fn a_disk_that_was_set_back_may_number_its_forwards_as_before() {
-    assert_eq!(check(4334, Mode::Copies).err(), None);
-}
-
-#[test]
-fn a_joiner_may_take_a_part_that_it_asked_for_under_the_leader_before() {
-    assert_eq!(check(7671, Mode::Members).err(), None);
-}
-
-#[test]
-fn a_put_may_be_forgotten_with_the_only_two_disks_that_had_it() {
-    assert_eq!(check(3037, Mode::Members).err(), None);
-}
-
-#[test]
-fn a_rolled_back_disk_may_keep_a_reaped_value_that_its_node_never_shows() {
-    assert_eq!(check(4301, Mode::Reaping).err(), None);
-}
-
-#[test]
-fn a_combined_counter_goes_back_to_a_region_that_sends_its_parts_to_any_owner() {
-    for seed in [3371, 8767] {
-        assert_eq!(check(seed, Mode::Regions).err(), None, "seed {seed}");
-    }
-}
-
-#[test]
-fn a_node_that_has_lost_a_pending_key_ends_no_wait_for_it() {
-    assert_eq!(check(1447, Mode::Regions).err(), None);
-}
-
-#[test]
-fn watchers_are_judged_although_a_member_leaves_after_the_regions_agree() {
-    assert_eq!(check(73591, Mode::Regions).err(), None);
 }
 
 #[test]

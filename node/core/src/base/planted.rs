@@ -438,6 +438,20 @@ pub enum Bug {
     RestoreKeepsLinks,
     /// A restored cluster counts as a newcomer (Regions).
     RestoredIsNewcomer,
+    /// A node notices a damaged backlog at its first tick, and not at its start (Regions).
+    LostBacklogNoticedLate,
+    /// The pauses of a key go on doubling after a round that all have granted (Reaping).
+    PausesGrowAcrossRounds,
+    /// `next_wake` omits the deadlines of operations.
+    NoWakeForDeadlines,
+    /// `next_wake` omits the next step of a change of the layout.
+    NoWakeForVotes,
+    /// `next_wake` omits the heartbeats under a leader.
+    NoWakeForHeartbeats,
+    /// `next_wake` omits the reads of watches.
+    NoWakeForWatches,
+    /// `next_wake` names timers that a halted node no longer runs.
+    HaltedNodeSpins,
 }
 
 #[cfg(feature = "planted")]

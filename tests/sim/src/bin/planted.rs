@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use driftkv_core::planted::{Bug, plant};
 use driftkv_sim::invariants::Invariant;
-use driftkv_sim::run::{Mode, Options, check_with, run, scenes};
+use driftkv_sim::run::{Mode, Options, check, run, scenes};
 use strum::VariantArray;
 
 #[global_allocator]
@@ -132,8 +132,7 @@ const COPYING: [(Bug, Invariant); 4] = [
 ];
 
 /// The same for the bugs of maps and of last write wins.
-const MAPS: [(Bug, Invariant); 13] = [
-    (Bug::LostBootVouchedFor, Invariant::MembersKeepTheRules),
+const MAPS: [(Bug, Invariant); 12] = [
     (Bug::PutDoesNotRead, Invariant::LastWriteWins),
     (Bug::ReadGoesBySetting, Invariant::LastWriteWins),
     (Bug::TimedHidesPlain, Invariant::ChangesStay),
@@ -193,7 +192,15 @@ const REGIONS: &[(Bug, Invariant)] = &[
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 83] = [
+const SCRIPTED: [(Bug, Invariant, &str); 91] = [
+    (Bug::HaltedNodeSpins, Invariant::WakesAreTimely, "a_node_halts_while_its_disk_stalls"),
+    (Bug::NoWakeForDeadlines, Invariant::WakesAreTimely, "a_get_ends_at_its_deadline"),
+    (Bug::NoWakeForWatches, Invariant::WakesAreTimely, "a_watch_ends_after_its_wait"),
+    (Bug::NoWakeForVotes, Invariant::WakesAreTimely, "a_change_of_the_layout_needs_the_vote_of_its_proposer"),
+    (Bug::NoWakeForHeartbeats, Invariant::WakesAreTimely, "an_idle_leader_sends_its_heartbeats"),
+    (Bug::LostBootVouchedFor, Invariant::MembersKeepTheRules, "an_answer_to_a_lost_boot_reaches_the_next"),
+    (Bug::PausesGrowAcrossRounds, Invariant::ReplicasConverge, "a_repair_crosses_each_drop"),
+    (Bug::LostBacklogNoticedLate, Invariant::WaitsAreTrue, "a_wait_asks_a_node_that_has_lost_its_pending_key"),
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
     (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_does_not_lose_its_ttl"),
     (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
@@ -310,7 +317,6 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::LeaderSkipsWriteBack, Invariant::Linearizable, 137),
     (Bug::LeaderTrustsItsDisk, Invariant::Linearizable, 51),
     (Bug::LeavesWithHints, Invariant::MembersKeepTheRules, 16),
-    (Bug::LostBootVouchedFor, Invariant::MembersKeepTheRules, 22_735),
     (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules, 51),
     (Bug::MergeKeepsEpoch, Invariant::OneDotOneValue, 316),
     (Bug::ModeFromFlag, Invariant::ReapingKeepsTheRules, 58),
@@ -389,7 +395,7 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
         .find_map(|seed| run(seed, options).breaches.first().map(|breach| (seed, breach.what.clone())));
     plant(None);
     let (seed, what) = found.ok_or_else(|| format!("NOT caught in {SEEDS} seeds"))?;
-    check_with(seed, Options { only: None, ..options })
+    check(seed, Options { only: None, ..options })
         .map(|_| (format!("seed {seed}"), what))
         .map_err(|why| format!("seed {seed} fails without the bug: {why}"))
 }

@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use driftkv_sim::invariants::redis::RedisCounts;
+use driftkv_sim::invariants::regions::RegionCounts;
 use driftkv_sim::invariants::values::ValueCounts;
-use driftkv_sim::run::regions::RegionCounts;
-use driftkv_sim::run::{Counts, Mode, Options, Outcome, check_with, run, scenes};
+use driftkv_sim::run::{Counts, Mode, Options, Outcome, check, run, scenes};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -36,7 +36,7 @@ fn hunt(next: &AtomicU64, until: u64, options: Options) -> (u64, Counts) {
         if seed >= until {
             return (failed, counts);
         }
-        match check_with(seed, options) {
+        match check(seed, options) {
             Ok(of_one) => counts.add(of_one),
             Err(why) => {
                 failed += 1;

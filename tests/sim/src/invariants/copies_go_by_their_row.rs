@@ -44,7 +44,9 @@ impl Questions {
                 (!has_read_all, "reports a copy for which it has not read all sources")
             }
             Message::FenceAnswer { is_behind: false, .. } => {
-                (from >= facts.config.replicas as usize && !self.taught.contains(&from), "vouches without any memory")
+                // In a cluster of two, no third member could remember anything of the asker.
+                let has_witnesses = facts.layout_of(from).is_none_or(|layout| layout.members.len() > 2);
+                (has_witnesses && !facts.is_founder(from) && !self.taught.contains(&from), "vouches without any memory")
             }
             _ => return None,
         };

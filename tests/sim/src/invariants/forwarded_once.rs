@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use driftkv_core::decode_forwarded_put;
-use driftkv_core::effect::{Put, Request};
+use driftkv_core::effect::{Put, Request, Write};
 use driftkv_core::id::RequestId;
 use driftkv_core::message::Message;
 
@@ -32,6 +32,10 @@ impl Forwards {
             return Some(format!("n{from} forwards something that is not a put"));
         };
         let request = put.request;
+        // A state of another region enters at its gateway, and not from a client.
+        if matches!(put.write, Write::Merge { .. }) {
+            return None;
+        }
         // A forward whose stamp was refused is sent again under its number. A disk that was set back gives the
         // same numbers to other puts.
         if self.puts.insert((from, *op), put).is_some_and(|before| before.request == request) {

@@ -11,7 +11,7 @@ use driftkv_core::id::Key;
 
 use crate::facts::Facts;
 use crate::trace;
-use crate::world::CLUSTER;
+use crate::world::clusters::context_in;
 
 /// The events that finished monotonic reads have covered.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +35,7 @@ impl Reads {
     pub fn replies(&mut self, token: u64, outcome: &Result<Reply, Failure>, facts: &Facts) -> Option<String> {
         let before = self.before.remove(&token)?;
         let (get, Ok(Reply::Get { context, .. })) = (facts.get_of(token)?, outcome) else { return None };
-        let mut now = Context::from_token(context, CLUSTER, &get.key).expect("a token of this cluster");
+        let mut now = context_in(context, &get.key).expect("a token of this cluster");
         now.join(&facts.reaped.get(&get.key).map(|reaped| reaped.context()).unwrap_or_default());
         self.ended.entry(get.key.clone()).or_default().join(&now);
         let missing = before.0.iter().find(|(actor, top)| now.0.get(*actor).is_none_or(|t| t < *top));

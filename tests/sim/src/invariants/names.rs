@@ -92,10 +92,13 @@ pub enum Invariant {
     /// A transaction replies as one Redis server would. Without faults, that holds for all of them together, and no
     /// outcome is unknown (`redis.rs`, `run/redis/history.rs`).
     RepliesAreExact,
-    /// Once the faults have ended, all regions link, hold the same shared states, and reap them (`regions/ending.rs`).
+    /// Once the faults have ended, all regions link, hold the same shared states, and reap them (`run/regions/ending.rs`).
     RegionsConverge,
-    /// No other region hears of a key whose bucket is not shared (`regions/oracle.rs`).
+    /// No other region hears of a key whose bucket is not shared (`regions.rs`).
     OnlySharedKeysLeave,
-    /// A write that has waited for a region is on a disk there (`regions/oracle.rs`).
+    /// A write that has waited for a region is on a disk there (`regions.rs`).
     WaitsAreTrue,
+    /// A node asks for a tick when it has work, and for none at once while it has none (`run/scenes/timers.rs`,
+    /// `world/timers.rs`).
+    WakesAreTimely,
 }

@@ -17,7 +17,7 @@ use driftkv_core::message::{Message, Purpose};
 use super::forwarded_once::Forwards;
 use crate::facts::{Facts, covers};
 use crate::trace;
-use crate::world::CLUSTER;
+use crate::world::clusters::context_in;
 
 /// The states that nodes pushed, the keys that they fetched, and the puts that they forwarded, by
 /// sender and operation.
@@ -97,7 +97,7 @@ impl Shown {
         match outcome.as_ref().ok()? {
             Reply::Get { context, .. } => {
                 let key = &facts.get_of(token)?.key;
-                let context = Context::from_token(context, CLUSTER, key).ok()?;
+                let context = context_in(context, key)?;
                 let shown = tops(&context).find(|dot| !may_show(facts, node, key, *dot))?;
                 Some(format!("n{node} answers a get with {} before its sync", trace::dot(shown)))
             }
@@ -114,7 +114,7 @@ impl Shown {
 /// still show the new event, because W other nodes have it. It may also show what the client's own
 /// context covers.
 fn check_put(node: usize, put: &Put, context: &bytes::Bytes, facts: &Facts) -> Option<String> {
-    let context = Context::from_token(context, CLUSTER, &put.key).ok()?;
+    let context = context_in(context, &put.key)?;
     let asked = &facts.sent.get(&put.request)?.context;
     let is_held = |dot: Dot| {
         let is_own = facts.dots_of.get(&put.request).is_some_and(|dots| dots.contains(&dot));

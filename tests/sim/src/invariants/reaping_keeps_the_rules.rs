@@ -90,6 +90,11 @@ impl Grants {
 
     /// What is wrong if `node` drops this part of the state `old`, if anything.
     pub fn reaped(&self, node: usize, key: &Key, old: &State, dropped: &State, facts: &Facts) -> Option<String> {
+        // The only member of a cluster sends no question.
+        let is_alone = facts.layout_of(node).is_some_and(|layout| layout.members.len() == 1);
+        if is_alone && (key.has_items() || dropped.live_count(facts.clocks[node].0) == 0) {
+            return None;
+        }
         let hash = old.hash();
         let allows = |(mark, keys): (&Mark, &Vec<Candidate>)| {
             let Some(at) = keys.iter().position(|candidate| candidate.hash == hash && candidate.key == *key) else {

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_core::causality::{Context, Part, State};
+use driftkv_core::causality::{Part, State};
 use driftkv_core::effect::{Achieved, Event, Failure, Intent, Put, Reply, Request};
 use driftkv_core::id::Key;
 use driftkv_core::map;
@@ -19,8 +19,9 @@ use super::Invariant;
 use crate::facts::{Facts, state_of};
 use crate::trace;
 use crate::world::buckets::Terms;
+use crate::world::clusters::context_in;
 use crate::world::disk::Write;
-use crate::world::{CLUSTER, PARTITIONS, incarnation};
+use crate::world::{PARTITIONS, incarnation};
 
 mod attempts;
 mod counts;
@@ -225,7 +226,7 @@ fn check_read(
     let owed = owed(asked, primaries, facts);
     match reply {
         Reply::Get { siblings, context, .. } => {
-            let context = Context::from_token(context, CLUSTER, &asked.key).expect("a token of this key");
+            let context = context_in(context, &asked.key).expect("a token of this key");
             let seen = story.seen_by(&context);
             counts.contested += usize::from(story.is_contested(seen));
             let shown = Shown::of_values(siblings);

@@ -3,13 +3,12 @@
 //! Source: docs/design.md, Watching.
 
 use bytes::Bytes;
-use driftkv_core::causality::Context;
 use driftkv_core::effect::{Reply, Watched};
 use driftkv_core::id::Key;
 use driftkv_core::map::Entry;
 
 use super::Invariant;
-use crate::world::CLUSTER;
+use crate::world::clusters::context_in;
 
 /// Bookmarks leave out a context with more writers.
 const WRITERS_MAX: usize = 64;
@@ -67,7 +66,7 @@ fn may_have_expired(before: &Shown, after: &Shown) -> bool {
 /// Only values without a leader have contexts that clients can compare.
 fn is_behind(key: &Key, last: &Reply, now: &Reply) -> bool {
     let context = |reply: &Reply| match reply {
-        Reply::Get { context, by: None, .. } => Context::from_token(context, CLUSTER, key).ok(),
+        Reply::Get { context, by: None, .. } => context_in(context, key),
         _ => None,
     };
     let (Some(last), Some(now)) = (context(last), context(now)) else { return false };

@@ -38,8 +38,7 @@ impl Ambush {
         let Some((_, node)) = self.laid.take_if(|(at, _)| *at <= world.now) else { return };
         match world.rng.random_range(0..4) {
             0 if world.is_up(node) => {
-                world.crash(node);
-                world.start(node);
+                world.restart(node);
             }
             roll => world.isolate(node, if roll == 1 { Cut::Silent } else { Cut::Broken }),
         }

@@ -19,7 +19,7 @@ const AGAIN_MS: u64 = 50;
 pub fn back_up_and_restore(cast: &mut Cast<'_>, world: &mut World) {
     let before_ms = world.rng.random_range(0..ACT_MS);
     cast.go_on(world, before_ms, |world, churn: &mut Churn| churn.change(world));
-    let (since, promises) = (world.now, world.judge.promises());
+    let (since, promises) = (world.now, world.judge().promises());
     let Some((snapshots, newest)) = copy_all(cast, world) else {
         return set_holds(cast, world, false);
     };
@@ -27,14 +27,14 @@ pub fn back_up_and_restore(cast: &mut Cast<'_>, world: &mut World) {
     world.present().into_iter().for_each(|node| world.destroy(node));
     *cast.churn = Churn::new(cast.shape);
     let at = world.count() + snapshots.iter().position(|copy| copy.layout.version == newest.version).unwrap_or(0);
-    let nodes: Vec<_> = snapshots.into_iter().map(|snapshot| world.start_from(snapshot)).collect();
+    let nodes: Vec<_> = snapshots.into_iter().map(|snapshot| world.start_from(0, snapshot)).collect();
     let version = match newest.restored(&nodes, false) {
         Ok(restored) => restored.version,
-        Err(why) => return world.judge.breach(Invariant::MovesEnd, format!("a whole backup is refused: {why}")),
+        Err(why) => return world.breach(Invariant::MovesEnd, format!("a whole backup is refused: {why}")),
     };
-    world.judge.restores(version, promises);
+    world.judge_mut().restores(version, promises);
     world.restore(at, nodes, false);
-    cast.calm_until(world, |world| world.judge.facts.version_on_disk(at) >= version);
+    cast.calm_until(world, |world| world.facts().version_on_disk(at) >= version);
     cast.go_on(world, ACT_MS, |_, _| {});
 }
 
@@ -43,7 +43,7 @@ fn copy_all(cast: &mut Cast<'_>, world: &mut World) -> Option<(Vec<Snapshot>, La
     set_holds(cast, world, true);
     let mut left: Vec<usize> = world.members().into_iter().filter(|node| world.is_held(*node)).collect();
     let mut snapshots = Vec::new();
-    while !left.is_empty() && world.judge.breaches.is_empty() {
+    while !left.is_empty() && world.is_sound() {
         let node = left.swap_remove(world.rng.random_range(0..left.len()));
         snapshots.push(world.take_snapshot(node));
         // Each put whose outcome a restore leaves unknown makes a history under a leader much harder to judge.
@@ -52,7 +52,7 @@ fn copy_all(cast: &mut Cast<'_>, world: &mut World) -> Option<(Vec<Snapshot>, La
     }
     let newest = snapshots.iter().map(|copy| &copy.layout).max_by_key(|layout| layout.version)?.clone();
     snapshots.retain(|copy| newest.member(incarnation(copy.of)).is_some());
-    (snapshots.len() == newest.members.len() && world.judge.breaches.is_empty()).then_some((snapshots, newest))
+    (snapshots.len() == newest.members.len() && world.is_sound()).then_some((snapshots, newest))
 }
 
 /// Ends all faults, and asks until all members hold, or none does.

@@ -51,7 +51,7 @@ impl Churn {
             return;
         }
         self.next = world.now.plus(world.rng.random_range(20..500));
-        world.judge.has_moves = true;
+        world.judge_mut().has_moves = true;
         let members = world.members();
         let node = members[world.rng.random_range(0..members.len())];
         if world.rng.random_range(0..2) == 0 {
@@ -85,7 +85,7 @@ impl Churn {
 
     fn lose(&mut self, world: &mut World, node: usize) {
         // A write with W=1 may be lost with one disk.
-        if world.judge.facts.lost.is_some() || self.shape.has_own_quorums || !world.judge.damage.allows_loss() {
+        if world.facts().lost.is_some() || self.shape.has_own_quorums || !world.judge().damage.allows_loss() {
             return;
         }
         let mut unnoticed_ms = 400;
@@ -95,15 +95,15 @@ impl Churn {
             1 | 2 if world.roll_back(node) => unnoticed_ms = 3_000,
             _ => world.destroy(node),
         }
-        world.judge.facts.lost = Some(node);
+        world.judge_mut().facts.lost = Some(node);
         self.repair_at = world.now.plus(world.rng.random_range(0..unnoticed_ms));
     }
 
     /// The cluster has come to rest, so it can afford to lose a disk again.
     pub fn allow_loss(&mut self, world: &mut World) {
         self.heir = None;
-        if let Some(lost) = world.judge.facts.lost.take() {
-            world.judge.facts.also_lost.insert(lost);
+        if let Some(lost) = world.judge_mut().facts.lost.take() {
+            world.judge_mut().facts.also_lost.insert(lost);
             world.destroy(lost);
         }
     }
@@ -116,16 +116,16 @@ impl Churn {
         }
         self.repair_at = world.now.plus(AGAIN_MS);
         // The only node that knew of a chosen layout may have crashed. The next change finishes that one first.
-        let newest = Some(world.judge.facts.layout.version);
+        let newest = Some(world.facts().layout.version);
         let is_forgotten = world.present().into_iter().all(|node| world.layout_version(node) < newest);
         if is_forgotten {
             let asked = world.any_node();
             world.propose(asked, Order { move_rate: Some(MOVE_RATE_DEFAULT + world.now.0), ..Order::default() });
         }
-        let Some(lost) = world.judge.facts.lost.filter(|lost| is_forgotten || world.members().contains(lost)) else {
+        let Some(lost) = world.facts().lost.filter(|lost| is_forgotten || world.members().contains(lost)) else {
             return;
         };
-        let layout = &world.judge.facts.layout;
+        let layout = &world.facts().layout;
         let is_owner = |node: &usize| *node != lost && layout.duty(incarnation(*node)) == Duty::Own;
         let are_enough = world.members().into_iter().filter(is_owner).count() >= layout.replication_factor as usize;
         if self.heir.is_none() && !(self.shape.is_thrifty && are_enough) && world.rng.random_range(0..2) == 0 {

@@ -5,17 +5,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use driftkv_core::causality::Context;
 use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply, Request, ValueWrite, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::time::Time;
 use rand::RngExt;
 
+use super::ambush::chance;
 use super::history::History;
 use super::key;
 use super::shape::Shape;
-use crate::facts::Sent;
-use crate::world::{CLUSTER, World};
+use crate::world::World;
 
 /// The clients wait until this time, so that the cluster can start.
 const BEGIN_MS: u64 = 150;
@@ -101,7 +100,7 @@ impl Clients {
     }
 
     fn retry(&mut self, world: &mut World, c: usize, put: Put) {
-        if let Some(sent) = world.judge.facts.sent.get_mut(&put.request) {
+        if let Some(sent) = world.judge_mut().facts.sent.get_mut(&put.request) {
             sent.attempts += 1;
         }
         self.ask(world, c, Request::Put(Put { is_retry: true, ..put }));
@@ -117,7 +116,7 @@ impl Clients {
         // A put that reads must also be recognised if it is a first attempt that comes late.
         let reads = matches!(put.write.intent(), Some(Intent::OverwriteAll | Intent::CreateOnly));
         let put = Put { is_retry: !reads || self.next.is_multiple_of(2), ..put };
-        let facts = &world.judge.facts;
+        let facts = world.facts();
         if facts.sent.get(&put.request).is_some_and(|sent| facts.must_recognise(&put, sent)) {
             let value = if chance(world, 30) { Some(self.value(world)) } else { put.write.bytes().cloned() };
             self.repeats.insert(self.next + 1);
@@ -132,7 +131,7 @@ impl Clients {
 
     fn ask(&mut self, world: &mut World, c: usize, request: Request) {
         let seen = match &request {
-            Request::Put(put) => world.judge.facts.sent.get(&put.request).map(|sent| sent.seen.clone()),
+            Request::Put(put) => world.facts().sent.get(&put.request).map(|sent| sent.seen.clone()),
             Request::Get(_) => None,
         };
         self.history.asked(self.next + 1, c, &request, &seen.unwrap_or_default(), world.now);
@@ -208,7 +207,6 @@ impl Clients {
         };
         let read = self.clients[c].read.get(&key).cloned().unwrap_or_default();
         let (token, seen) = if intent == Intent::WithContext { read } else { Read::default() };
-        let context = Context::from_token(&token, CLUSTER, &key).expect("a token that was given for this key");
         let value = (!chance(world, if self.shape.tuning.reaps { 45 } else { 20 })).then(|| self.value(world));
         let ttl_ms = (self.shape.tuning.reaps && chance(world, 40)).then(|| world.rng.random_range(1..400));
         let (r, w) = (self.quorum(world), self.quorum(world));
@@ -225,9 +223,7 @@ impl Clients {
         }
         .with_intent(intent)
         .with_context(token);
-        let (attempts, refusals, primaries) = (1, 0, 0);
-        let sent = Sent { put: put.clone(), context, seen, attempts, refusals, is_acknowledged: false, primaries };
-        world.judge.facts.sent.insert(request, sent);
+        world.announce(&put, &seen);
         self.ask(world, c, Request::Put(put));
     }
 
@@ -237,10 +233,6 @@ impl Clients {
         let is_large = world.rng.random_range(0..100) == 0;
         Bytes::from(if is_large { value.repeat(33) } else { value })
     }
-}
-
-fn chance(world: &mut World, percent: u32) -> bool {
-    world.rng.random_range(0..100) < percent
 }
 
 /// Whether a client retries after this failure. The outcome may be unknown, or only this node may

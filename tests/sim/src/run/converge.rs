@@ -9,6 +9,7 @@ use driftkv_core::id::Key;
 
 use super::key;
 use crate::invariants::Invariant;
+use crate::invariants::values::Broken;
 use crate::trace;
 use crate::world::{DEAD_WRITERS_MAX, World};
 
@@ -21,7 +22,7 @@ const LOOK_INTERVAL_MS: u64 = 100;
 pub fn converge(world: &mut World, keys: u32, hear: impl FnMut(&mut World)) {
     settle(world, keys, hear);
     let finals = (0..keys).map(|n| (key(n), fold(world, n))).collect::<BTreeMap<_, _>>();
-    world.judge.ended(&finals);
+    world.judge_mut().ended(&finals);
 }
 
 /// Lets the run go on until everything has converged.
@@ -34,29 +35,40 @@ pub fn settle_keys(
     world: &mut World,
     keys: &[Key],
     is_reapable: impl Fn(&Key, &State) -> bool,
+    hear: impl FnMut(&mut World),
+) {
+    let of_key = |world: &World, key| unconverged_key(world, key, &world.stored(key), &is_reapable);
+    let of_keys = |world: &World| keys.iter().find_map(|key| of_key(world, key));
+    settle_until(world, hear, |world| unconverged(world, || Some((Invariant::ReplicasConverge, of_keys(world)?))));
+}
+
+/// Lets the run go on until `unconverged` finds nothing. What it still finds when the time is up is a violation.
+pub fn settle_until(
+    world: &mut World,
     mut hear: impl FnMut(&mut World),
+    unconverged: impl Fn(&World) -> Option<Broken>,
 ) {
     let until = world.now.plus(if world.has_slow_links() { CONVERGE_SLOW_MS } else { CONVERGE_MS });
     let mut look_at = world.now;
     let mut left = None;
-    while world.now < until && world.judge.breaches.is_empty() && world.advance() {
+    while world.now < until && world.advance() {
         hear(world);
         if world.now >= look_at {
             look_at = world.now.plus(LOOK_INTERVAL_MS);
-            left = unconverged(world, keys, &is_reapable);
+            left = unconverged(world);
             if left.is_none() {
                 break;
             }
         }
     }
-    if let Some((invariant, what)) = left {
-        world.judge.breach(invariant, what);
+    if let Some((invariant, what)) = left.filter(|_| world.is_sound()) {
+        world.breach(invariant, what);
     }
 }
 
 /// The merged state of a key from all of its owners, with what was reaped of it.
 fn fold(world: &World, n: u32) -> State {
-    let mut all = world.judge.facts.reaped.get(&key(n)).cloned().unwrap_or_default();
+    let mut all = world.facts().reaped.get(&key(n)).cloned().unwrap_or_default();
     for (_, state) in world.stored(&key(n)) {
         all.merge(&state);
     }
@@ -70,8 +82,23 @@ pub fn is_reapable(state: &State) -> bool {
     dead >= DEAD_WRITERS_MAX || (!state.is_empty() && values().all(|(_, payload)| payload.expires_ms.is_some()))
 }
 
-/// The first thing that has not converged yet, or `None` if everything has.
-fn unconverged(world: &World, keys: &[Key], is_reapable: impl Fn(&Key, &State) -> bool) -> Option<(Invariant, String)> {
+/// What is wrong with the states that these owners have of a key, if they differ or reaping still has work on them.
+pub fn unconverged_key(
+    world: &World,
+    key: &Key,
+    stored: &[(usize, State)],
+    is_reapable: impl Fn(&Key, &State) -> bool,
+) -> Option<String> {
+    if stored.windows(2).any(|pair| pair[0].1 != pair[1].1) {
+        let states: Vec<String> = stored.iter().map(|(node, s)| format!("n{node}: {}", trace::state(s))).collect();
+        return Some(format!("{:?} differs: {}", key.key(), states.join("; ")));
+    }
+    let (_, state) = stored.first().filter(|(_, state)| world.judge().is_reaping && is_reapable(key, state))?;
+    Some(format!("{:?} is never reaped: {}", key.key(), trace::state(state)))
+}
+
+/// The first thing that has not converged yet, or `None` if everything has. `of_keys` looks at the data.
+pub fn unconverged(world: &World, of_keys: impl FnOnce() -> Option<Broken>) -> Option<Broken> {
     if let Some(node) = world.members().into_iter().find(|node| world.disk(*node).flawed().next().is_some()) {
         return Some((Invariant::DamageHeals, format!("a record of n{node} stays damaged")));
     }
@@ -81,23 +108,15 @@ fn unconverged(world: &World, keys: &[Key], is_reapable: impl Fn(&Key, &State) -
     if let Some(what) = world.unsettled() {
         return Some((Invariant::ReplicasConverge, what));
     }
-    for key in keys {
-        let stored = world.stored(key);
-        if stored.windows(2).any(|pair| pair[0].1 != pair[1].1) {
-            let states: Vec<String> = stored.iter().map(|(node, s)| format!("n{node}: {}", trace::state(s))).collect();
-            return Some((Invariant::ReplicasConverge, format!("{:?} differs: {}", key.key(), states.join("; "))));
-        }
-        if let Some((_, state)) = stored.first().filter(|(_, state)| world.judge.is_reaping && is_reapable(key, state))
-        {
-            return Some((
-                Invariant::ReplicasConverge,
-                format!("{:?} is never reaped: {}", key.key(), trace::state(state)),
-            ));
-        }
+    if let Some(broken) = of_keys() {
+        return Some(broken);
     }
-    let versions: BTreeSet<Option<u64>> = world.members().into_iter().map(|node| world.layout_version(node)).collect();
-    if versions.len() > 1 {
-        return Some((Invariant::ReplicasConverge, format!("the versions of the layout differ: {versions:?}")));
+    for cluster in world.wanted() {
+        let versions: BTreeSet<_> =
+            world.members_of(cluster).into_iter().map(|node| world.layout_version(node)).collect();
+        if versions.len() > 1 {
+            return Some((Invariant::ReplicasConverge, format!("the versions of the layout differ: {versions:?}")));
+        }
     }
     let hints = world.hints();
     if !hints.is_empty() {

@@ -65,10 +65,11 @@ impl Damage {
             return;
         }
         self.next = world.now.plus(self.rng.random_range(1..self.calm_ms));
-        let members = world.members().into_iter().filter(|node| !world.judge.facts.is_lost(*node));
+        let members = world.members().into_iter().filter(|node| !world.judge_of(*node).facts.is_lost(*node));
         let Some(node) = members.choose(&mut self.rng) else { return };
         world.cool_disk(Some(node));
-        let may_thin = self.may_thin && world.judge.facts.lost.is_none();
+        let facts = &world.judge_of(node).facts;
+        let may_thin = self.may_thin && facts.lost.is_none() && facts.config.write_quorum > 1;
         match self.rng.random_range(0..8) {
             0 => world.disk(node).scrub(),
             1 if may_thin => self.hit_hint(world, node),
@@ -82,12 +83,14 @@ impl Damage {
     /// Once the faults have ended, scrubs all disks and gives up the keys that are reported as lost.
     pub fn repair(&mut self, world: &mut World) {
         world.cool_disk(None);
-        world.judge.damage.is_thin = false;
+        world.clusters.iter_mut().for_each(|cluster| cluster.judge.damage.is_thin = false);
         let calm_at = *self.calm_at.get_or_insert(world.now.plus(RECOVERY_MS));
         for (node, keys) in std::mem::take(&mut world.damage_lists) {
             let lost: Vec<u64> = keys.iter().filter(|key| key.is_lost).map(|key| key.position).collect();
-            if let Some(what) = lost.iter().find_map(|at| world.judge.damage.lost(node, *at, &world.judge.facts)) {
-                world.judge.breach(Invariant::DamageHeals, what);
+            if let Some(what) =
+                lost.iter().find_map(|at| world.judge_of(node).damage.lost(node, *at, &world.judge_of(node).facts))
+            {
+                world.breach(Invariant::DamageHeals, what);
             }
             if !lost.is_empty() && world.now >= calm_at {
                 world.operate(node, AdminRequest::GiveUp(lost));
@@ -95,7 +98,11 @@ impl Damage {
         }
         if world.now >= self.next {
             self.next = world.now.plus(LOOK_MS);
-            for node in world.members().into_iter().filter(|node| !world.judge.facts.is_lost(*node)).collect::<Vec<_>>()
+            for node in world
+                .members()
+                .into_iter()
+                .filter(|node| !world.judge_of(*node).facts.is_lost(*node))
+                .collect::<Vec<_>>()
             {
                 world.disk(node).scrub();
                 world.operate(node, AdminRequest::Damage);
@@ -106,7 +113,7 @@ impl Damage {
     fn hit_record(&mut self, world: &mut World, node: usize, may_thin: bool) {
         let places = world.disk(node).written(Space::Data).keys();
         let Some(key) = places.choose(&mut self.rng).and_then(Key::from_storage_key) else { return };
-        let (damage, facts, place) = (&world.judge.damage, &world.judge.facts, key.storage_key());
+        let (damage, facts, place) = (&world.judge_of(node).damage, &world.judge_of(node).facts, key.storage_key());
         let others: Vec<usize> = damage.hit_nodes(&key).collect();
         let records = others.iter().chain([&node]).map(|of| world.disk(*of).durable(Space::Data, &place));
         let states = records.filter_map(|record| state_of(Space::Data, &place, record));
@@ -119,8 +126,8 @@ impl Damage {
         if others.contains(&node) || !(sole.is_empty() || may_go) || !world.damage_record(node, &key, flaw) {
             return;
         }
-        world.judge.damage.is_thin |= !sole.is_empty();
-        world.judge.facts.sole.extend(sole.into_iter().map(|dot| (key.clone(), dot)));
+        world.judge_of_mut(node).damage.is_thin |= !sole.is_empty();
+        world.judge_of_mut(node).facts.sole.extend(sole.into_iter().map(|dot| (key.clone(), dot)));
         if self.rng.random_ratio(1, 3) {
             world.disk(node).scrub();
         }
@@ -129,23 +136,26 @@ impl Damage {
     fn hit_hint(&mut self, world: &mut World, node: usize) {
         let Some((place, hint)) = world.disk(node).written(Space::Hints).iter().choose(&mut self.rng) else { return };
         let (place, (key, state)) = (place.clone(), state_of(Space::Hints, place, Some(hint)).expect("a hint"));
-        let damage = &world.judge.damage;
-        let is_spare = tops(&state).all(|dot| damage.has_spare(usize::MAX, &key, dot, &world.judge.facts));
+        let damage = &world.judge_of(node).damage;
+        let is_spare = tops(&state).all(|dot| damage.has_spare(usize::MAX, &key, dot, &world.judge_of(node).facts));
         if is_spare && world.damage_other(node, Space::Hints, &place) {
             self.without_hint.insert(key);
-            world.judge.damage.counts[4] += 1;
-            world.judge.damage.is_thin = true;
+            world.judge_of_mut(node).damage.counts[4] += 1;
+            world.judge_of_mut(node).damage.is_thin = true;
         }
     }
 
     fn hit_dedup_records(&mut self, world: &mut World, node: usize) {
         let Some((place, group)) = groups(world, node).choose(&mut self.rng) else { return };
         // The oracle for maps cannot tell a first attempt from its retry if both have one writer.
-        if world.judge.values.is_some() && group.windows(8).any(|writer| writer == incarnation(node).0.to_be_bytes()) {
+        if (world.judge_of(node).values.is_some() || world.has_regions())
+            && group.windows(8).any(|writer| writer == incarnation(node).0.to_be_bytes())
+        {
             return;
         }
         let (place, lost) = (place.clone(), noted(world, group).collect::<BTreeSet<_>>());
-        let owners = |request: &RequestId| world.judge.facts.layout.row(world.requests[request].partition(PARTITIONS));
+        let owners =
+            |request: &RequestId| world.judge_of(node).facts.layout.row(world.requests[request].partition(PARTITIONS));
         let remembers = |other: usize, request: &RequestId| {
             let durable = groups(world, other).filter_map(|(place, _)| world.disk(other).durable(Space::Meta, place));
             other == node || durable.flat_map(|group| noted(world, group)).any(|known| known == *request)
@@ -153,9 +163,9 @@ impl Damage {
         let is_spare =
             |request| owners(request).iter().flat_map(|slot| slot.nodes()).all(|o| remembers(index(o), request));
         if lost.iter().all(is_spare) && world.damage_other(node, Space::Meta, &place) {
-            world.judge.damage.counts[5] += 1;
-            world.judge.damage.is_thin = true;
-            world.judge.facts.unrecorded.extend(lost.into_iter().map(|request| (node, request)));
+            world.judge_of_mut(node).damage.counts[5] += 1;
+            world.judge_of_mut(node).damage.is_thin = true;
+            world.judge_of_mut(node).facts.unrecorded.extend(lost.into_iter().map(|request| (node, request)));
         }
     }
 }

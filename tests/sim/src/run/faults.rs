@@ -2,6 +2,7 @@
 
 use driftkv_core::time::Time;
 use rand::RngExt;
+use rand::seq::IndexedRandom;
 
 use super::shape::Shape;
 use crate::world::World;
@@ -45,10 +46,11 @@ impl Faults {
             return;
         }
         if self.has_lulls && world.rng.random_range(0..6) == 0 {
-            return self.recover(world);
+            return world.recover();
         }
-        let (a, b) = (world.rng.random_range(0..world.count()), world.rng.random_range(0..world.count()));
-        match world.rng.random_range(0..24u32) {
+        let a = world.rng.random_range(0..world.count());
+        let b = world.peers(a).choose(&mut world.rng).copied().unwrap_or(a);
+        match world.rng.random_range(0..26u32) {
             0 | 1 if world.is_up(a) => world.crash(a),
             2 if world.is_up(a) => world.stop(a),
             0..=4 if !world.is_up(a) => world.start(a),
@@ -76,16 +78,14 @@ impl Faults {
             }
             15 if world.rng.random_range(0..2) == 0 => world.stop_clock(a),
             15 => world.run_clocks(),
-            16 | 17 if world.is_up(a) => {
-                world.crash(a);
-                world.start(a);
-            }
+            16 | 17 if world.is_up(a) => world.restart(a),
             20 | 21 => {
                 let free = world.rng.random_range(0..3_000);
                 world.leave_space(a, free);
             }
             22 | 23 => world.delay_layouts(a),
-            _ => {}
+            24 if world.is_up(a) => world.stall_disk(a),
+            _ => (0..world.count()).for_each(|node| world.end_stall(node)),
         }
     }
 
@@ -98,7 +98,7 @@ impl Faults {
             return false;
         }
         let node = world.hints().first().map_or_else(|| world.any_node(), |(holder, ..)| *holder);
-        self.recover(world);
+        world.recover();
         self.has_absentee = roll == 0 && !returns;
         self.next = world.now.plus(if self.has_absentee { 1_000 } else { 300 });
         match world.rng.random_range(0..3) {
@@ -109,30 +109,17 @@ impl Faults {
         }
         true
     }
-
-    /// Ends all faults.
-    pub fn recover(&mut self, world: &mut World) {
-        world.heal();
-        world.run_clocks();
-        for node in 0..world.count() {
-            world.resume(node);
-            world.leave_space(node, u64::MAX);
-            if !world.is_up(node) {
-                world.start(node);
-            }
-        }
-    }
 }
 
-fn any_cut(world: &mut World) -> Cut {
+pub fn any_cut(world: &mut World) -> Cut {
     if world.rng.random_range(0..3) == 0 { Cut::Silent } else { Cut::Broken }
 }
 
-/// Splits the cluster into two sides.
+/// Splits the nodes into two sides.
 fn split(world: &mut World, is_here: impl Fn(usize) -> bool) {
     let cut = any_cut(world);
     for from in 0..world.count() {
-        for to in (0..world.count()).filter(|to| is_here(from) != is_here(*to)) {
+        for to in world.peers(from).into_iter().filter(|to| is_here(from) != is_here(*to)) {
             world.cut(from, to, cut);
         }
     }

@@ -10,8 +10,7 @@ use driftkv_core::id::{Incarnation, Key, RequestId};
 use driftkv_core::time::Time;
 
 use super::shape::Shape;
-use crate::facts::Sent;
-use crate::world::{CLUSTER, MACHINES_MAX, WRITERS_MAX, World};
+use crate::world::{MACHINES_MAX, WRITERS_MAX, World};
 
 /// The first token of its requests. Those of all other clients are lower.
 pub const FORGED: u64 = 1 << 32;
@@ -49,10 +48,8 @@ impl Forger {
             w: 0,
             timeout_ms: 0,
         }
-        .with_context(context.to_token(CLUSTER, &key));
-        let (seen, attempts, refusals, primaries) = (BTreeSet::new(), 1, 0, 0);
-        let sent = Sent { put: put.clone(), context, seen, attempts, refusals, is_acknowledged: false, primaries };
-        world.judge.facts.sent.insert(put.request, sent);
+        .with_context(context.to_token(world.layout(0).cluster_id, &key));
+        world.announce(&put, &BTreeSet::new());
         let node = world.any_node();
         world.ask(node, token, Request::Put(put));
     }

@@ -4,7 +4,7 @@
 //! state.
 //! Invariant: nothing here looks at a node, a disk or a message.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply, Request, Write};
@@ -15,11 +15,12 @@ use rand::RngExt;
 use super::key;
 use super::shape::Shape;
 use crate::invariants::Invariant;
+use crate::run::linearizable::{self, Linearizable};
 use crate::world::World;
 use crate::world::watchers::WatchRead;
 
 const BEGIN_MS: u64 = 150;
-/// The judge keeps the operations that took effect in the bits of a word.
+/// The search for an order has room for so many operations of clients, and as many of watchers.
 const OPERATIONS_MAX: usize = 60;
 
 /// The put whose value a key has; `None` if it has none.
@@ -218,28 +219,27 @@ impl Led {
     /// Reports each key whose history has no order.
     pub fn judge(&self, world: &mut World) {
         for (key, history) in &self.history {
-            if !has_order(history, 0, None, &mut HashSet::new()) {
+            if let Err(verdict) = linearizable::check(history) {
                 let lines: Vec<String> = history.iter().map(|operation| format!("\n  {operation:?}")).collect();
-                let what = format!("{:?} is not linearizable:{}", key.key(), lines.concat());
-                world.judge.breach(Invariant::Linearizable, what);
+                let what = format!("{:?} {verdict}:{}", key.key(), lines.concat());
+                world.breach(Invariant::Linearizable, what);
             }
             let reads: Vec<WatchRead> = world.watchers.reads.extract_if(.., |read| read.key == *key).collect();
-            // The word of the judge has room for three more operations.
-            for reads in reads.chunks(3) {
+            for reads in reads.chunks(OPERATIONS_MAX) {
                 let as_operation = |read: &WatchRead| Operation {
                     start: read.during.0,
                     end: Some(read.during.1),
                     did: OpKind::Read(read.value),
                 };
                 let all: Vec<Operation> = history.iter().copied().chain(reads.iter().map(as_operation)).collect();
-                if !has_order(&all, 0, None, &mut HashSet::new()) {
-                    world.judge.breach(Invariant::Linearizable, format!("no get could have shown {reads:?}"));
+                if linearizable::check(&all).is_err() {
+                    world.breach(Invariant::Linearizable, format!("no get could have shown {reads:?}"));
                 }
             }
             for aged in self.aged.get(key).into_iter().flatten() {
                 if let Some(missed) = missed(history, *aged) {
                     let what = format!("{:?}: {aged:?} misses {missed:?}", key.key());
-                    world.judge.breach(Invariant::AgesAreTrue, what);
+                    world.breach(Invariant::AgesAreTrue, what);
                 }
             }
         }
@@ -264,25 +264,32 @@ fn missed(history: &[Operation], aged: Aged) -> Option<Operation> {
     history.iter().find(is_missed).copied()
 }
 
-/// Whether the operations that are not in `done` have an order from this value on.
-fn has_order(history: &[Operation], done: u64, value: Value, seen: &mut HashSet<(u64, Value)>) -> bool {
-    let left = || history.iter().enumerate().filter(|(i, _)| done >> i & 1 == 0);
-    let Some(first_end) = left().filter_map(|(_, operation)| operation.end).min() else { return true };
-    if !seen.insert((done, value)) {
-        return false;
+impl Linearizable for Operation {
+    type State = Value;
+    type Id = Value;
+
+    fn id_of(value: &Value) -> Value {
+        *value
     }
-    left().filter(|(_, operation)| operation.start <= first_end).any(|(i, operation)| {
-        let next = match operation.did {
-            OpKind::Read(seen) if operation.end.is_some() => (seen == value).then_some(value),
-            OpKind::Read(_) => None,
+
+    fn span(&self) -> (Time, Option<Time>) {
+        (self.start, self.end)
+    }
+
+    fn only_reads(&self, value: &Value) -> bool {
+        matches!(self.did, OpKind::Read(_) | OpKind::Differs(_)) && !self.successors(value).is_empty()
+    }
+
+    fn successors(&self, &value: &Value) -> Vec<Value> {
+        let next = match self.did {
+            OpKind::Read(seen) => (seen == value).then_some(value),
             OpKind::Write(to) => Some(to),
             OpKind::Swap(from, to) => (from == value).then_some(to),
             OpKind::Differs(from) => (from != value).then_some(value),
         };
         // An operation of unknown outcome that would change nothing can be left out.
-        let next = next.filter(|next| operation.end.is_some() || *next != value);
-        next.is_some_and(|next| has_order(history, done | 1 << i, next, seen))
-    })
+        next.filter(|next| self.end.is_some() || *next != value).into_iter().collect()
+    }
 }
 
 fn is_unknown(failure: &Failure) -> bool {
@@ -316,7 +323,7 @@ mod tests {
     fn the_judge_tells_orders_from_none() {
         let (a, b) = (RequestId(1), RequestId(2));
         let written = [operation(1, 2, OpKind::Write(Some(a))), operation(3, 0, OpKind::Swap(Some(a), Some(b)))];
-        let judge = |more: &[Operation]| has_order(&[&written[..], more].concat(), 0, None, &mut HashSet::new());
+        let judge = |more: &[Operation]| linearizable::check(written.iter().chain(more)).is_ok();
         assert!(judge(&[operation(4, 5, OpKind::Read(Some(a))), operation(6, 7, OpKind::Read(Some(b)))]));
         assert!(!judge(&[operation(4, 5, OpKind::Read(Some(b))), operation(6, 7, OpKind::Read(Some(a)))]));
         assert!(!judge(&[operation(4, 5, OpKind::Read(None))]));

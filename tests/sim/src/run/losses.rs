@@ -18,20 +18,10 @@ pub fn lose_two(cast: &mut Cast<'_>, world: &mut World) {
     if members.len() < 5 {
         return;
     }
-    world.judge.has_moves = true;
-    world.judge.facts.forgotten_up_to = world.judge.facts.sent.keys().next_back().copied();
-    let mut order = Order { accepts_loss: true, ..Order::default() };
-    let owners = members.iter().filter(|node| world.judge.facts.layout.duty(incarnation(**node)) == Default::default());
+    let owners = members.iter().filter(|node| world.facts().layout.duty(incarnation(**node)) == Default::default());
     let needs_heirs = cast.shape.is_leader_mode || owners.count() < 5;
-    for _ in 0..2 {
-        let lost = members.swap_remove(world.rng.random_range(0..members.len()));
-        world.destroy(lost);
-        world.judge.facts.also_lost.insert(lost);
-        order.lost.push(incarnation(lost));
-        if needs_heirs || world.rng.random_range(0..2) == 0 {
-            order.newcomers.push(Member { incarnation: incarnation(world.add_machine()), ..member(lost) });
-        }
-    }
+    let lost = [(); 2].map(|()| members.swap_remove(world.rng.random_range(0..members.len())));
+    let order = destroy(world, lost, needs_heirs);
     let mut again_at = Time(0);
     let mut is_obeyed = |world: &mut World| {
         let is_known = |node| world.layout_of(node).is_some_and(|layout| layout.former(order.lost[0]).is_some());
@@ -44,7 +34,24 @@ pub fn lose_two(cast: &mut Cast<'_>, world: &mut World) {
         is_obeyed
     };
     cast.go_on(world, ACT_MS, |world, _| _ = is_obeyed(world));
-    if !cast.calm_until(world, is_obeyed) && world.judge.breaches.is_empty() {
-        world.judge.breach(Invariant::MovesEnd, format!("two lost nodes stay members: {:?}", order.lost));
+    if !cast.calm_until(world, is_obeyed) && world.is_sound() {
+        world.breach(Invariant::MovesEnd, format!("two lost nodes stay members: {:?}", order.lost));
     }
+}
+
+/// Destroys two machines. Returns the order that replaces them, or that may just remove them unless it `needs_heirs`.
+pub fn destroy(world: &mut World, nodes: [usize; 2], needs_heirs: bool) -> Order {
+    let judge = world.judge_mut();
+    judge.has_moves = true;
+    judge.facts.forgotten_up_to = judge.facts.sent.keys().next_back().copied();
+    let mut order = Order { accepts_loss: true, ..Order::default() };
+    for lost in nodes {
+        world.destroy(lost);
+        world.judge_mut().facts.also_lost.insert(lost);
+        order.lost.push(incarnation(lost));
+        if needs_heirs || world.rng.random_range(0..2) == 0 {
+            order.newcomers.push(Member { incarnation: incarnation(world.add_machine()), ..member(lost) });
+        }
+    }
+    order
 }

@@ -16,16 +16,14 @@ use super::operators::Operators;
 use super::sequel::Cast;
 use super::shape::Shape;
 use super::stale_copies::StaleCopies;
-use super::{Counts, Options, Outcome, backup, converge, gone, redis};
-use crate::invariants::Judge;
-use crate::trace::Trace;
+use super::{Options, Outcome, backup, begin, converge, end, redis};
+use crate::world::World;
 use crate::world::buckets::BUCKET;
-use crate::world::{World, layout};
+use crate::world::watchers::WATCHERS;
 
-mod clients;
+pub(super) mod clients;
 mod led;
 pub mod scenes;
-pub(super) mod stage;
 use clients::Clients;
 
 /// How long clients and faults are busy.
@@ -46,14 +44,14 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     let mut world = begin(seed, shape, options);
     let (mut clients, mut faults) = (Clients::new(shape, keys(shape), &mut world), Faults::new(shape));
     if options.has_watches {
-        world.start_watchers(&keys(shape));
+        world.start_watchers(WATCHERS, &keys(shape));
     }
     let (mut churn, mut operators) = (Churn::new(shape), Operators::new(shape));
     let mut damage = Damage::new(seed, shape, options.has_damage);
     let mut stale_copies = StaleCopies::new(shape);
     // A key takes a limited number of writes, and some must be left for the time of the backup.
     let until = Time(if shape.sequel.is_empty() { BUSY_MS } else { BUSY_MS / 3 });
-    while world.now < until && world.judge.breaches.is_empty() && world.advance() {
+    while world.now < until && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
         churn.act(&mut world);
@@ -62,17 +60,17 @@ pub fn run(seed: u64, options: Options) -> Outcome {
         damage.act(&mut world);
         faults.disturb(&mut world);
     }
-    faults.recover(&mut world);
+    world.recover();
     come_to_rest(&mut world, shape, |world| {
         clients.hear(world, false);
         churn.repair(world);
         damage.repair(world);
     });
-    if !shape.sequel.is_empty() && world.judge.breaches.is_empty() {
+    if !shape.sequel.is_empty() && world.is_sound() {
         clients.slow_down();
         let mut cast = Cast { shape, clients: &mut clients, faults: &mut faults, churn: &mut churn };
         backup::back_up_and_restore(&mut cast, &mut world);
-        faults.recover(&mut world);
+        world.recover();
         come_to_rest(&mut world, shape, |world| {
             clients.hear(world, false);
             churn.repair(world);
@@ -83,11 +81,6 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     let mut outcome = end(world);
     outcome.counts.values.led = led;
     outcome
-}
-
-pub(super) fn begin(seed: u64, shape: Shape, options: Options) -> World {
-    let judge = Judge::new(layout(shape.config), shape.config, options.only);
-    World::new(seed, shape.config, shape.tuning, judge, Trace::new(options.is_traced))
 }
 
 /// Waits until all replicas agree and reaping is done, and judges what they hold.
@@ -101,8 +94,8 @@ pub(super) fn come_to_rest(world: &mut World, shape: Shape, hear: impl FnMut(&mu
     };
     converge::settle_keys(world, &keys(shape), has_work, hear);
     for key in keys(shape) {
-        if let Some((_, state)) = world.stored(&key).first().filter(|_| world.judge.breaches.is_empty()) {
-            world.judge.value_ended(&key, state);
+        if let Some((_, state)) = world.stored(&key).first().filter(|_| world.is_sound()) {
+            world.judge_mut().value_ended(&key, state);
         }
     }
 }
@@ -133,19 +126,4 @@ fn is_reapable(key: &Key, state: &State, is_eager: bool) -> bool {
     }
     is_compact &= writers.len() == state.writer_count();
     !state.is_empty() && (!lasts || !actor_counts.is_disjoint(&provisionals) || (is_eager && !is_compact))
-}
-
-pub(super) fn end(world: World) -> Outcome {
-    let counts = Counts {
-        layouts: world.judge.layouts_changed(),
-        gone: gone(&world),
-        reaped: world.judge.reaps.counts,
-        values: world.judge.values.as_ref().map(|values| values.counts).unwrap_or_default(),
-        redis: world.judge.redis.as_ref().map(|redis| redis.counts).unwrap_or_default(),
-        restored: world.judge.was_restored().into(),
-        damage: world.judge.damage.counts,
-        watches: world.watchers.counts,
-        ..Counts::default()
-    };
-    Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
 }

@@ -15,10 +15,10 @@ use super::churn::Churn;
 use super::damage::Damage;
 use super::faults::Faults;
 use super::hunt::Hunt;
-use super::maps::{begin, come_to_rest, end, keys};
+use super::maps::{come_to_rest, keys};
 use super::operators::Operators;
 use super::shape::Shape;
-use super::{Options, Outcome};
+use super::{Options, Outcome, begin, end};
 use crate::invariants::redis::LATE_MS;
 
 mod clients;
@@ -40,7 +40,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     let (mut clients, mut faults) = (Clients::new(shape, keys(shape), &mut world), Faults::new(shape));
     let (mut churn, mut operators, mut hunt) = (Churn::new(shape), Operators::new(shape), Hunt::new());
     let (mut damage, mut rollout) = (Damage::new(seed, shape, options.has_damage && !shape.is_calm()), Rollout::new());
-    while world.now < Time(BUSY_MS) && world.judge.breaches.is_empty() && world.advance() {
+    while world.now < Time(BUSY_MS) && world.advance() {
         clients.hear(&mut world);
         if world.now < Time(BUSY_MS - QUIET_MS) {
             clients.act(&mut world);
@@ -59,7 +59,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
         }
     }
     if !shape.is_calm() {
-        faults.recover(&mut world);
+        world.recover();
     }
     come_to_rest(&mut world, shape, |world| {
         clients.hear(world);

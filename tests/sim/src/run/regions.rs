@@ -1,70 +1,61 @@
-//! Runs with two or three regions, each of which is a cluster of its own. Source: docs/design.md, Regions.
+//! One run with two or three regions, each of which is a cluster of its own. Source: docs/design.md, Regions.
 //!
-//! - `world` has the clusters and their events, and `wan` the streams between them.
-//! - `clients` write and read in all regions, `faults` disturb them, and the `operator` links, loses and restores them.
-//! - The `oracle` judges what disks and clients see, and `ending` waits for all regions to agree.
-//! - `scenes` are scripts on a `stage`, for the rules that chance seldom needs.
-//!
-//! Not here: the rules within one cluster, which the other modes judge more closely.
+//! Each cluster has the faults, the damage and the judge of the other runs. In addition:
+//! - `clients` write and read in all regions, and `faults` disturb what lies between them.
+//! - The `operator` links, loses and restores regions, and `ending` waits for all of them to agree.
+//! - The oracle in `invariants/regions` judges what spans several regions.
+//! - `scenes` are scripts, which are made of `steps`.
 
 use driftkv_core::time::Time;
-use rand::RngExt;
 
-use crate::run::{Counts, Options, Outcome};
+use super::ambush::chance;
+use super::damage::Damage;
+use super::faults::Faults;
+use super::shape::Shape;
+use super::stale_copies::StaleCopies;
+use super::{Options, Outcome, begin, end};
+use crate::world::watchers::WATCHERS;
 
 mod clients;
 mod ending;
 mod faults;
 mod operator;
-mod oracle;
-pub mod scenes;
-mod stage;
-mod wan;
-mod world;
+pub(super) mod scenes;
+mod steps;
 use clients::Clients;
-use faults::Faults;
+pub(super) use clients::Writer;
+pub(super) use ending::converge;
+use faults::WanFaults;
 use operator::Operator;
-pub use oracle::RegionCounts;
-use world::{Tuning, World};
+pub(super) use steps::SCRIPTED;
 
 /// For how long clients and faults act.
 const ACT_MS: u64 = 4_000;
 
-/// Runs `seed` to its end, or to the first violation.
-pub(crate) fn run(seed: u64, options: Options) -> Outcome {
-    let mut world = World::new(seed, options);
-    let mut pick = |choices: [u64; 4]| choices[world.rng.random_range(0..4)];
-    let tuning = Tuning {
-        delay_ms: pick([2, 10, 20, 40]),
-        sync_ms: pick([3, 3, 8, 25]),
-        reap_after_ms: pick([10, 10, 60, 300]),
-        pending_keys_max: pick([2, 4, 1_000, 1_000]) as usize,
-        full_sync_interval_ms: pick([2_500, u64::MAX, u64::MAX, u64::MAX]),
-        is_scripted: false,
-    };
-    world.tuning = tuning;
-    let mut operator = Operator::new(&mut world);
-    let (mut clients, mut faults) = (Clients::new(&mut world), Faults::new(&mut world, options.has_damage));
+/// Runs `seed` to its end, or to the first violation. Every fourth run has damage in any case, and each has a watcher.
+pub fn run(seed: u64, options: Options) -> Outcome {
+    let shape = Shape::with_regions(seed).with_hardships(seed);
+    let mut world = begin(seed, shape, options);
+    let (mut operator, mut clients) = (Operator::new(&mut world), Clients::new(&mut world));
+    world.start_watchers(if options.has_watches { WATCHERS } else { 1 }, &[clients.watched_key()]);
+    let has_damage = chance(&mut world, 25) || options.has_damage;
+    let (mut faults, mut wan_faults) = (Faults::new(shape), WanFaults::new(shape, has_damage));
+    let (mut damage, mut stale_copies) = (Damage::new(seed, shape, has_damage), StaleCopies::new(shape));
     while world.now < Time(ACT_MS) && world.advance() {
         clients.hear(&mut world);
         clients.act(&mut world);
         operator.act(&mut world);
+        stale_copies.act(&mut world);
+        damage.act(&mut world);
         faults.disturb(&mut world);
+        wan_faults.disturb(&mut world);
     }
-    faults::recover(&mut world);
-    ending::converge(&mut world, |world| {
+    world.recover();
+    converge(&mut world, |world| {
         clients.hear(world);
         operator.reconcile(world);
+        damage.repair(world);
     });
-    clients.judge_watchers(&mut world);
-    outcome(world)
-}
-
-fn outcome(world: World) -> Outcome {
-    let counts = Counts { regions: world.oracle.counts, ..Counts::default() };
-    Outcome { breaches: world.oracle.breaches, trace: world.trace.lines(), counts }
-}
-
-fn chance(world: &mut World, percent: u32) -> bool {
-    world.rng.random_ratio(percent, 100)
+    world.judge_watchers();
+    end(world)
 }

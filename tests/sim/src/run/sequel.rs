@@ -60,7 +60,7 @@ impl Audience for Clients {
     }
 
     fn rewind(&mut self, world: &mut World, since: Time) {
-        self.history.broken().into_iter().for_each(|what| world.judge.breach(Invariant::PromisesAreKept, what));
+        self.history.broken().into_iter().for_each(|what| world.breach(Invariant::PromisesAreKept, what));
         self.history.forget(since);
     }
 }
@@ -93,7 +93,7 @@ impl Cast<'_> {
     /// Plays the acts of the run, if it has any.
     pub fn play(&mut self, world: &mut World) {
         for act in self.shape.sequel {
-            if !world.judge.breaches.is_empty() {
+            if !world.is_sound() {
                 return;
             }
             self.churn.allow_loss(world);
@@ -109,7 +109,7 @@ impl Cast<'_> {
     /// Lets clients and faults go on for so many milliseconds, and calls `also` after each event.
     pub fn go_on(&mut self, world: &mut World, ms: u64, mut also: impl FnMut(&mut World, &mut Churn)) {
         let until = world.now.plus(ms);
-        while world.now < until && world.judge.breaches.is_empty() && world.advance() {
+        while world.now < until && world.advance() {
             self.clients.go_on(world);
             also(world, self.churn);
             self.faults.disturb(world);
@@ -118,9 +118,9 @@ impl Cast<'_> {
 
     /// Ends all faults, and calls `also` after each event until it returns true. Returns whether it did in time.
     pub fn calm_until(&mut self, world: &mut World, mut also: impl FnMut(&mut World) -> bool) -> bool {
-        self.faults.recover(world);
+        world.recover();
         let until = world.now.plus(ACT_MS * 20);
-        while world.now < until && world.judge.breaches.is_empty() && world.advance() {
+        while world.now < until && world.advance() {
             self.clients.listen(world);
             if also(world) {
                 return true;
@@ -130,10 +130,10 @@ impl Cast<'_> {
     }
 
     fn come_to_rest(&mut self, world: &mut World) {
-        if !world.judge.breaches.is_empty() {
+        if !world.is_sound() {
             return;
         }
-        self.faults.recover(world);
+        world.recover();
         let Shape { is_leader_mode, keys, .. } = self.shape;
         let hear = |world: &mut World| {
             self.clients.listen(world);

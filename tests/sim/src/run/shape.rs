@@ -9,6 +9,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::sequel::Act;
 use crate::world::buckets::MapTuning;
+use crate::world::regions::RegionTuning;
 use crate::world::{PARTITIONS, Tuning};
 
 /// The parameters of a run.
@@ -147,14 +148,13 @@ impl Shape {
             // A write with W=1 may be lost with one disk.
             write_quorum_min: if shape.has_own_quorums { 1 } else { 2 },
             quota: Quota { keys_max: None, bytes_max: (seed % 13 == 5).then_some(900) },
-            is_scripted: false,
             serves_redis: false,
             is_calm: false,
         };
         let (sync_ms, tree_interval_ms) = (pick([4, 4, 12, 40]), pick([40, 80, 80, 160]));
         let (unknown_writers_max, maps) = (4_096, Some(maps));
         shape.tuning =
-            Tuning { sync_ms, tree_interval_ms, unknown_writers_max, old_nodes: 0, reaps, bandwidth: None, maps };
+            Tuning { sync_ms, tree_interval_ms, unknown_writers_max, old_nodes: 0, reaps, maps, ..shape.tuning };
         if seed % 13 == 4 {
             (shape.config.limits.names_max, shape.config.limits.siblings_max) = (2, 3);
         }
@@ -176,6 +176,29 @@ impl Shape {
             shape.config.limits = Limits::default();
         }
         shape
+    }
+
+    /// The shape that belongs to this seed in runs with regions. Their operator chooses the size of each cluster.
+    pub fn with_regions(seed: u64) -> Shape {
+        let (mut rng, usual) = (SmallRng::seed_from_u64(seed ^ 0x4e61), Shape::of(seed));
+        let mut pick = |choices: [u64; 4]| choices[rng.random_range(0..4)];
+        let regions = RegionTuning {
+            delay_ms: pick([2, 10, 20, 40]),
+            reap_after_ms: pick([10, 10, 60, 300]),
+            pending_keys_max: pick([2, 4, 1_000, 1_000]) as usize,
+            full_sync_interval_ms: pick([2_500, u64::MAX, u64::MAX, u64::MAX]),
+        };
+        let tuning = Tuning {
+            sync_ms: pick([3, 3, 8, 25]),
+            tree_interval_ms: 300,
+            unknown_writers_max: 4_096,
+            old_nodes: 0,
+            reaps: true,
+            regions: Some(regions),
+            ..usual.tuning
+        };
+        let (calm_ms, starts_copies) = (pick([150, 400, 400, 1_200]), seed % 9 == 2);
+        Shape { tuning, calm_ms, starts_copies, changes_members: true, has_own_quorums: false, ..usual }
     }
 
     /// Whether the keys are Redis keys.
@@ -224,6 +247,8 @@ impl Shape {
                 reaps: false,
                 bandwidth: None,
                 maps: None,
+                regions: None,
+                is_scripted: false,
                 old_nodes: if rng.random_range(0..6) == 0 { rng.random_range(1..3) } else { 0 },
             },
             is_leader_mode: false,

@@ -113,9 +113,9 @@ fn roll_back(world: &mut World, step: Rollback) -> Option<Rollback> {
 /// Ends a run in which the disk of `node` was set back. That may cost the copies on this disk, and no more.
 pub fn judge_without(world: &mut World, node: usize, keys: u32, mut hear: impl FnMut(&mut World)) {
     let until = world.now.plus(AFTERMATH_MS);
-    while world.now < until && world.judge.breaches.is_empty() && world.advance() {
+    while world.now < until && world.advance() {
         hear(world);
     }
     let finals: BTreeMap<_, _> = (0..keys).map(|n| (key(n), world.known_elsewhere(&key(n), node))).collect();
-    world.judge.ended(&finals);
+    world.judge_mut().ended(&finals);
 }

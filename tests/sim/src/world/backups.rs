@@ -7,7 +7,7 @@ use driftkv_core::store::Space;
 
 use super::disk::{Disk, MARK, Write, read_mark};
 use super::machine::Machine;
-use super::{BOOTSTRAP, Due, TICK_MS, World, incarnation, member};
+use super::{BOOTSTRAP, World, incarnation, member};
 
 /// The id of the hold, and how long it lasts. No clock jumps that far.
 const HOLD: u64 = 5;
@@ -39,13 +39,13 @@ impl World {
     pub fn take_snapshot(&mut self, of: usize) -> Snapshot {
         let (mut disk, boot) = (self.machines[of].disk.clone(), self.machines[of].boot);
         disk.crash(0);
-        let layout = disk.durable(Space::Meta, b"layout").expect("a node that holds has a layout");
+        let layout = disk.durable(Space::Meta, b"layout").expect("only disks with a layout are copied");
         self.trace.note(self.now, || format!("the disk of n{of} is copied for a backup"));
         Snapshot { of, layout: Layout::decode(layout.clone()).expect("a node stores whole layouts"), disk, boot }
     }
 
-    /// Starts one more node on a snapshot. It waits for the restore.
-    pub fn start_from(&mut self, Snapshot { of, layout, disk, boot }: Snapshot) -> Restored {
+    /// Starts one more node of a cluster on a snapshot. It waits for the restore.
+    pub fn start_from(&mut self, cluster: usize, Snapshot { of, layout, disk, boot }: Snapshot) -> Restored {
         let node = self.count();
         let contents = [Space::Meta, Space::Data, Space::Hints].into_iter().flat_map(|space| {
             let pairs = disk.written(space).clone();
@@ -57,14 +57,12 @@ impl World {
                 new: Some(value),
             })
         });
-        self.judge.copied(node, &contents.collect::<Vec<_>>());
+        self.clusters[cluster].judge.copied(node, &contents.collect::<Vec<_>>());
         let marks = [MARK, b"restore_floor"].map(|place| read_mark(disk.durable(Space::Meta, place)?));
         let [mark, restore_floor] = marks.map(Option::unwrap_or_default);
         let hold = disk.durable(Space::Meta, b"hold").map_or(0, |_| HOLD);
         let clock = self.machines[of].clock;
-        self.machines.push(Machine { disk, boot, clock, restored_from: Some(of), ..Machine::default() });
-        self.start(node);
-        self.after(TICK_MS, Due::Tick { node });
+        self.install(cluster, Machine { disk, boot, clock, restored_from: Some(of), ..Machine::default() });
         Restored {
             member: member(node),
             from: Some(incarnation(of)),

@@ -10,7 +10,7 @@ use rand::RngExt;
 
 use super::World;
 
-/// The bucket of all keys.
+/// The bucket of nearly all keys, and the one that regions share.
 pub const BUCKET: &str = "b";
 
 /// What differs in runs with maps.
@@ -28,8 +28,6 @@ pub struct MapTuning {
     pub write_quorum_min: u32,
     /// How much the bucket may hold.
     pub quota: Quota,
-    /// Whether a script decides everything. The last write then wins everywhere, and all messages are equally fast.
-    pub is_scripted: bool,
     /// Whether the keys are Redis keys.
     pub serves_redis: bool,
     /// Whether the run has no faults. Every message then arrives once and in time, and all quorums are the usual ones.
@@ -50,18 +48,21 @@ pub struct Terms {
 }
 
 impl World {
-    /// The settings with which a node starts next.
-    pub(super) fn choose_bucket(&mut self, tuning: MapTuning) -> Bucket {
-        let mut bucket = Bucket { name: BUCKET.to_owned(), quota: tuning.quota, ..Bucket::default() };
+    /// The settings with which a node starts next. In the scripts for maps, the last write wins everywhere.
+    pub(super) fn choose_bucket(&mut self, node: usize) -> Bucket {
+        let conflicts = self.clusters[self.cluster_of(node)].region.conflicts;
+        let mut bucket = Bucket { name: BUCKET.to_owned(), conflicts, ..Bucket::default() };
+        let Some(tuning) = self.tuning.maps else { return bucket };
+        bucket.quota = tuning.quota;
         bucket.default_ttl_ms =
-            [None, Some(0), Some(tuning.ttl_ms)][self.rng.random_range(0..3)].filter(|_| !tuning.is_scripted);
-        if self.config.mode != Mode::Leaderless {
+            [None, Some(0), Some(tuning.ttl_ms)][self.rng.random_range(0..3)].filter(|_| !self.tuning.is_scripted);
+        if self.config(node).mode != Mode::Leaderless {
             return bucket;
         }
-        if tuning.is_scripted || self.rng.random_range(0..4) > 0 {
+        if self.tuning.is_scripted || self.rng.random_range(0..4) > 0 {
             bucket.conflicts = Conflicts::LastWriteWins;
         }
-        if !tuning.is_scripted && !tuning.is_calm && self.rng.random_range(0..2) == 0 {
+        if !self.tuning.is_scripted && !tuning.is_calm && self.rng.random_range(0..2) == 0 {
             bucket.read_quorum = Some(self.rng.random_range(1..3));
             bucket.write_quorum = Some(self.rng.random_range(tuning.write_quorum_min..4));
         }
@@ -69,7 +70,7 @@ impl World {
     }
 
     pub(super) fn buckets(&self, node: usize) -> Buckets {
-        Buckets::new(vec![self.machines[node].bucket.clone()], &self.config).expect("valid settings")
+        Buckets::new(vec![self.machines[node].bucket.clone()], &self.config(node)).expect("valid settings")
     }
 
     /// The request comes first, then the bucket, then the cluster.
@@ -83,8 +84,8 @@ impl World {
         let knows_times =
             self.machines.iter().all(|machine| machine.level.is_none_or(|level| level >= Feature::Maps.level()));
         Terms {
-            r: if r > 0 { r } else { bucket.read_quorum.unwrap_or(self.config.read_quorum) },
-            w: if w > 0 { w } else { bucket.write_quorum.unwrap_or(self.config.write_quorum) },
+            r: if r > 0 { r } else { bucket.read_quorum.unwrap_or(self.config(node).read_quorum) },
+            w: if w > 0 { w } else { bucket.write_quorum.unwrap_or(self.config(node).write_quorum) },
             ttl_ms: ttl_ms.or(bucket.default_ttl_ms).unwrap_or(of_cluster),
             is_timed: bucket.conflicts == Conflicts::LastWriteWins && knows_times && !is_update,
         }

@@ -42,7 +42,7 @@ impl World {
         let Twin { of, machine } = twin;
         let Some(node) = &mut machine.node else { return };
         machine.links.retain(|to| self.is_up(*to));
-        let dialled = (0..self.count()).filter(|to| to != of && self.is_up(*to) && machine.links.insert(*to));
+        let dialled = self.peers(*of).into_iter().filter(|to| self.is_up(*to) && machine.links.insert(*to));
         let inputs: Vec<Input> = dialled.map(|to| self.link_to(to)).chain([Input::Tick]).collect();
         let (mut effects, commit) = node.run_batch(&mut machine.disk, self.now, inputs).expect("the store works");
         machine.disk.sync_to(commit);
@@ -67,7 +67,7 @@ impl World {
         let node = twin.of;
         self.crash(node);
         self.machines[node].disk = twin.machine.disk;
-        self.judge.facts.set_back = Some(node);
+        self.judge_of_mut(node).facts.set_back = Some(node);
         self.trace.note(self.now, || format!("a copy takes the place of the disk of n{node}"));
     }
 

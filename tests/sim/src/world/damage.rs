@@ -23,32 +23,42 @@ impl World {
 
     /// Damages the record of `key`, unless it is not on the disk yet. Returns whether it did.
     pub fn damage_record(&mut self, node: usize, key: &Key, flaw: Flaw) -> bool {
+        let judge = &mut self.clusters[self.machines[node].cluster].judge;
         let (place, disk) = (key.storage_key(), &mut self.machines[node].disk);
         if !disk.damage(Space::Data, &place, flaw) {
             return false;
         }
         let (_, state) = state_of(Space::Data, &place, disk.durable(Space::Data, &place)).expect("a record");
-        planted::show_version_before(disk, &place, self.judge.damage.version_before(node, &place));
-        self.judge.facts.unrecorded.extend(state.dots().map(|(_, payload)| (node, payload.request)));
-        self.judge.damage.hit(node, key, &state, &self.judge.facts);
+        planted::show_version_before(disk, &place, judge.damage.version_before(node, &place));
+        judge.facts.unrecorded.extend(state.dots().map(|(_, payload)| (node, payload.request)));
+        judge.damage.hit(node, key, &state, &judge.facts);
+        self.oracle.note_damage();
         self.trace.note(self.now, || format!("the record of {:?} on n{node} is damaged: {flaw:?}", key.key()));
         true
     }
 
-    /// The same for a hint or a group of dedup records, which are simply gone.
+    /// The same for a hint, a pending key or a group of dedup records, which are simply gone.
     pub fn damage_other(&mut self, node: usize, space: Space, place: &Bytes) -> bool {
         let old = self.disk(node).durable(space, place).cloned();
         if !self.machines[node].disk.damage(space, place, Flaw::KeyAndValue) {
             return false;
         }
-        self.judge.facts.note_synced(node, &[Write { space, key: place.clone(), old, was_damaged: true, new: None }]);
+        self.judge_of_mut(node)
+            .facts
+            .note_synced(node, &[Write { space, key: place.clone(), old, was_damaged: true, new: None }]);
+        self.oracle.note_damage();
         self.trace.note(self.now, || format!("n{node} loses an entry of {space:?} to damage"));
         true
     }
 
     /// Holds up the prefetches of one node, if any, and lets those of all others end.
     pub fn cool_disk(&mut self, cold: Option<usize>) {
-        self.machines.iter_mut().enumerate().for_each(|(node, machine)| machine.disk.is_cold = cold == Some(node));
+        for node in 0..self.count() {
+            // The driver steps a node when one of its reads has ended.
+            if std::mem::replace(&mut self.machines[node].disk.is_cold, cold == Some(node)) {
+                self.wake(node);
+            }
+        }
     }
 
     /// Sends the request of an operator. Lists of damaged keys come back in [`World::damage_lists`].

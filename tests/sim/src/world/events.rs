@@ -1,16 +1,21 @@
-//! Carries out the events: a message arrives, a node steps its batch, a disk has synced, a clock
-//! ticks.
+//! Carries out the events: a message arrives, a node steps its batch, a disk has synced, a timer
+//! fires.
 //! Nodes run through the same `run_batch` and `synced` as in the real driver. The judge
 //! (`invariants`) sees every send, commit, sync and answer at the moment it happens.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use driftkv_core::effect::{AdminReply, AdminRequest, Effect, Event, Input, Request};
+use driftkv_core::effect::{AdminReply, AdminRequest, Effect, Event, Input, Put, RegionWait, Request};
+use driftkv_core::id::RequestId;
 use driftkv_core::layout::{Layout, Order};
 use driftkv_core::message::{Envelope, Message};
 use driftkv_core::store::Store;
 use rand::RngExt;
 
-use super::{BOOTSTRAP, Due, TICK_MS, World, incarnation, index, network, planted};
+use super::disk::Write;
+use super::network::Recorded;
+use super::{BOOTSTRAP, Due, TURN_MS, World, incarnation, index, network, planted};
 use crate::invariants::Invariant;
 use crate::trace;
 
@@ -21,10 +26,48 @@ impl World {
         if let Request::Put(put) = &request {
             self.requests.insert(put.request, put.key.clone());
         }
-        let at = self.machines[node].clock.read(self.now);
-        self.judge.facts.clocks[node] = at;
-        self.judge.asked(node, token, &request, self.terms(node, &request));
-        self.input(node, Input::Client { token, has_priority: false, at, request });
+        self.show_request(node, token, &request);
+        self.input(node, Input::Client { token, has_priority: false, at: self.clock(node), request });
+    }
+
+    pub(super) fn show_request(&mut self, node: usize, token: u64, request: &Request) {
+        let (at, terms) = (self.clock(node), self.terms(node, request));
+        let judge = self.judge_of_mut(node);
+        judge.facts.clocks[node] = at;
+        judge.asked(node, token, request, terms);
+    }
+
+    /// Tells all judges of a new put of a plain key, whose client has `seen` the values of these puts.
+    pub fn announce(&mut self, put: &Put, seen: &BTreeSet<RequestId>) {
+        self.clusters.iter_mut().for_each(|cluster| cluster.judge.facts.note_put(put, seen));
+    }
+
+    /// Asks `node` to answer once other regions have a write. The answer comes back in [`World::waits`].
+    pub fn wait_for_regions(&mut self, node: usize, token: u64, wait: RegionWait) {
+        self.note(|| format!("the wait {token} begins at n{node}, for {:?}", wait.regions));
+        self.input(node, Input::Admin { token, request: AdminRequest::WaitForRegions(Box::new(wait)) });
+    }
+
+    /// Keeps the messages that pass a test in [`World::recorded`], from now on.
+    pub fn record(&mut self, is_recorded: fn(&Message) -> bool) {
+        self.is_recorded = is_recorded;
+    }
+
+    /// Lets a recorded message arrive now.
+    pub fn deliver_again(&mut self, Recorded { from, to, envelope }: Recorded) {
+        self.note(|| format!("late: n{from} -> n{to} {}", trace::message(&envelope.message)));
+        self.input(to, Input::Peer { from: incarnation(from), at: self.clock(to), envelope });
+    }
+
+    /// Lets so many milliseconds pass, unless an invariant is broken before.
+    pub fn pass(&mut self, ms: u64) {
+        let until = self.now.plus(ms);
+        while self.due.first_key_value().is_some_and(|((at, _), _)| *at <= until) {
+            if !self.advance() {
+                return;
+            }
+        }
+        self.now = until;
     }
 
     /// Asks `node` to change the layout that it has. Nothing happens if the node is down, or too old.
@@ -34,6 +77,9 @@ impl World {
         }
         let Some(version) = self.layout_version(node) else { return };
         self.trace.note(self.now, || format!("an operator asks n{node} to change layout {version}: {order:?}"));
+        let moves =
+            !order.newcomers.is_empty() || !order.lost.is_empty() || order.edits.iter().any(|it| it.duty.is_some());
+        self.judge_of_mut(node).has_moves |= moves;
         let request = AdminRequest::Propose { expected_version: version, order, at_ms: self.now.0 };
         self.input(node, Input::Admin { token: BOOTSTRAP + 1, request });
     }
@@ -55,33 +101,26 @@ impl World {
         self.machines[node].node.as_ref()?.layout()
     }
 
-    /// Carries out the next event. Returns false if there is none.
+    /// Carries out the next event. Returns whether all invariants still hold.
     pub fn advance(&mut self) -> bool {
-        let Some(((at, _), due)) = self.due.pop_first() else { return false };
-        self.now = self.now.max(at);
+        let ((at, _), due) = self.due.pop_first().expect("the next turn is always due");
+        self.now = at;
         match due {
-            Due::Tick { node } => self.tick(node),
+            Due::Timer { node } => self.on_timer(node),
+            Due::Turn => self.after(TURN_MS, Due::Turn),
+            Due::Cross(crossing) => self.arrive_from_afar(crossing),
             Due::Watchers => self.tick_watchers(),
             Due::Step { node } => self.step(node),
             Due::Synced { node, boot, commit } if self.machines[node].boot == boot && self.is_up(node) => {
                 let durable = self.machines[node].disk.sync_to(commit);
-                self.judge.synced(node, &durable);
-                self.machines[node].unreported = Some(commit);
+                self.synced(node, &durable);
+                self.machines[node].unreported = self.machines[node].unreported.max(Some(commit));
                 self.report_synced(node);
             }
             Due::Arrive { from, to, boots, bytes } => self.arrive(from, to, boots, bytes),
             Due::Synced { .. } => {}
         }
-        true
-    }
-
-    fn tick(&mut self, node: usize) {
-        // Runs with maps are many, and most of their ticks would find nothing to do.
-        self.after(if self.tuning.maps.is_some() { 2 * TICK_MS } else { TICK_MS }, Due::Tick { node });
-        let runs = self.is_up(node) && !self.machines[node].is_paused;
-        if runs && !self.machines[node].inbox.iter().any(|i| matches!(i, Input::Tick)) {
-            self.input(node, Input::Tick);
-        }
+        self.is_sound()
     }
 
     fn step(&mut self, node: usize) {
@@ -90,30 +129,55 @@ impl World {
         if machine.is_paused {
             return;
         }
-        let inputs = std::mem::take(&mut machine.inbox);
-        let Some(running) = &mut machine.node else { return };
-        self.judge.steps(node, &inputs);
+        let (mut inputs, is_tick) = (std::mem::take(&mut machine.inbox), machine.tick_delay(self.now) == Some(0));
+        inputs.extend(is_tick.then_some(Input::Tick));
+        let (Some(running), judge) = (&mut machine.node, &mut self.clusters[machine.cluster].judge) else { return };
+        judge.steps(node, &inputs);
         let (before, now) = (machine.disk.last_commit(), machine.clock.read(self.now));
-        self.judge.facts.clocks[node] = now;
+        judge.facts.clocks[node] = now;
         let (effects, commit) = running.run_batch(&mut machine.disk, now, inputs).expect("the store works");
-        let boot = machine.boot;
         if commit > before {
-            // Order: the oracle learns of attempts in the order in which they were made, and messages may skip some.
-            self.judge.wrote_values(node, machine.disk.last_writes());
+            // Order: the oracles learn of attempts in the order in which they were made, and messages may skip some.
+            judge.wrote_values(node, machine.disk.last_writes());
+            if self.has_regions() {
+                self.show_commit(node);
+            }
+        }
+        if is_tick {
+            self.ticked(node, effects.is_empty() && commit == before);
         }
         self.effects(node, effects);
-        self.judge.stepped();
+        self.judge_of_mut(node).stepped();
         if commit > before {
-            let version = self.judge.facts.layout.version;
-            self.judge.wrote(node, self.machines[node].disk.last_writes());
-            planted::keep_epochs(&mut self.machines[node].disk);
-            if self.judge.facts.layout.version > version {
-                self.trace.note(self.now, || trace::layout(&self.judge.facts.layout));
-            }
-            let delay = self.rng.random_range(1..self.tuning.sync_ms);
-            if !self.machines[node].is_stalled {
-                self.after(delay, Due::Synced { node, boot, commit });
-            }
+            self.committed(node);
+        }
+    }
+
+    fn committed(&mut self, node: usize) {
+        let machine = &mut self.machines[node];
+        let judge = &mut self.clusters[machine.cluster].judge;
+        let version = judge.facts.layout.version;
+        judge.wrote(node, machine.disk.last_writes());
+        planted::keep_epochs(&mut machine.disk);
+        if judge.facts.layout.version > version {
+            self.trace.note(self.now, || trace::layout(&judge.facts.layout));
+        }
+        self.begin_sync(node);
+    }
+
+    /// Lets the disk sync all commits so far, unless it stalls.
+    pub(super) fn begin_sync(&mut self, node: usize) {
+        let (machine, delay) = (&self.machines[node], self.rng.random_range(1..self.tuning.sync_ms));
+        if !machine.is_stalled {
+            self.after(delay, Due::Synced { node, boot: machine.boot, commit: machine.disk.last_commit() });
+        }
+    }
+
+    /// These writes of a node now survive every crash.
+    pub(super) fn synced(&mut self, node: usize, durable: &[Write]) {
+        self.judge_of_mut(node).synced(node, durable);
+        if self.has_regions() {
+            self.show_synced(node, durable);
         }
     }
 
@@ -135,38 +199,54 @@ impl World {
                 Effect::Send { to, envelope, .. } => self.send(node, index(to), envelope),
                 Effect::Reply { token, outcome } => {
                     self.trace.note(self.now, || format!("client {token} hears n{node}: {}", trace::outcome(&outcome)));
-                    self.judge.replies(node, token, &outcome);
+                    self.judge_of_mut(node).replies(node, token, &outcome);
+                    if self.has_regions() {
+                        self.oracle.replied(token, &outcome, &self.clusters[self.machines[node].cluster].judge.facts);
+                    }
                     self.replies.push((token, outcome));
                 }
                 Effect::Watched { token, outcome } => self.on_watched(node, token, outcome),
-                Effect::Halt(_) if self.judge.facts.rolled_back.is_some_and(|(lost, _)| lost == node) => {
-                    self.machines[node].is_spent = true
-                }
-                Effect::Halt(_) if self.judge.facts.set_back == Some(node) => self.machines[node].is_spent = true,
-                Effect::Halt(why) => self.judge.breach(Invariant::NoFalseFence, format!("n{node}: {why}")),
+                Effect::Halt(why) => self.on_halt(node, &why),
                 Effect::AdminReply { token: BOOTSTRAP, reply: AdminReply::Refused(why) } => {
-                    self.judge.breach(Invariant::NoFalseFence, format!("n{node} refused the bootstrap: {why}"));
+                    self.breach(Invariant::NoFalseFence, format!("n{node} refused the bootstrap: {why}"));
                 }
                 Effect::AdminReply { reply: AdminReply::Damage { keys, .. }, .. } => {
                     self.damage_lists.push((node, keys))
                 }
+                Effect::AdminReply { token, reply: AdminReply::Delivered(outcome) } => {
+                    self.note(|| format!("the wait {token} ends at n{node}: {outcome:?}"));
+                    self.waits.push((token, outcome));
+                }
                 Effect::AdminReply { reply, .. } => {
                     self.trace.note(self.now, || format!("an operator hears n{node}: {reply:?}"));
-                    self.judge.admin_replied(&reply);
+                    self.judge_of_mut(node).admin_replied(&reply);
                 }
                 Effect::Observe(event) => {
                     self.trace.note(self.now, || format!("n{node} observes {event:?}"));
-                    self.judge.observes(node, event);
+                    self.judge_of_mut(node).observes(node, event);
                     self.machines[node].is_spent |= event == Event::Retired;
                 }
-                Effect::Connect(_) | Effect::Runs { .. } | Effect::Region(_) => {}
+                Effect::Region(effect) => self.send_afar(node, *effect),
+                Effect::Connect(_) | Effect::Runs { .. } => {}
             }
         }
+        self.set_timer(node);
+    }
+
+    fn on_halt(&mut self, node: usize, why: &str) {
+        let facts = &self.judge_of(node).facts;
+        if facts.rolled_back.is_none_or(|(lost, _)| lost != node) && facts.set_back != Some(node) {
+            return self.breach(Invariant::NoFalseFence, format!("n{node}: {why}"));
+        }
+        self.machines[node].is_spent = true;
     }
 
     fn send(&mut self, from: usize, to: usize, mut envelope: Envelope) {
         planted::send_lone_value(&mut envelope.message, incarnation(from));
-        self.judge.sends(from, to, &envelope);
+        self.judge_of_mut(from).sends(from, to, &envelope);
+        if (self.is_recorded)(&envelope.message) {
+            self.recorded.push(Recorded { from, to, envelope: envelope.clone() });
+        }
         let knows_it = !self.machines[from].is_old && !self.machines[to].is_old || is_old(&envelope.message);
         if !self.machines[from].links.contains(&to) || !knows_it {
             return;
@@ -188,7 +268,7 @@ impl World {
 
     /// The delay of each copy of a message. In a script, nothing is left to chance.
     fn delays(&mut self, to: usize, message: &Message) -> Vec<u64> {
-        if self.tuning.maps.is_some_and(|maps| maps.is_scripted) {
+        if self.tuning.is_scripted {
             return if self.network.loses(to, message) {
                 Vec::new()
             } else {
@@ -202,7 +282,7 @@ impl World {
         if self.tuning.reaps {
             network::haunt(&mut self.rng, message, &mut delays);
         }
-        if self.tuning.maps.is_some() {
+        if self.tuning.maps.is_some() || self.has_regions() && self.seed % 4 == 1 {
             network::lose_drops(&mut self.rng, message, &mut delays);
         }
         delays

@@ -10,7 +10,7 @@ use driftkv_core::node::Node;
 use rand::RngExt;
 
 use super::network::Cut;
-use super::{Due, TICK_MS, World, incarnation};
+use super::{World, incarnation};
 
 impl World {
     /// Starts a node with the contents of its disk. If it was down with an old release, it may have been
@@ -22,22 +22,18 @@ impl World {
         if self.machines[node].is_old && self.machines[node].boot > 0 {
             self.machines[node].is_old = self.rng.random_range(0..2) == 0;
         }
-        if let Some(maps) = self.tuning.maps {
-            self.machines[node].bucket = self.choose_bucket(maps);
-        }
+        self.machines[node].bucket = self.choose_bucket(node);
         let mut settings = self.settings(node);
         if self.has_wrong_mode(node) {
-            settings.cluster.mode = if self.config.mode == Mode::Leaderless { Mode::Leader } else { Mode::Leaderless };
+            settings.cluster.mode =
+                if settings.cluster.mode == Mode::Leaderless { Mode::Leader } else { Mode::Leaderless };
         }
         let (durable, effects) = self.machines[node].start(settings, self.now);
         let is_old = self.machines[node].is_old;
-        self.judge.booted(node, is_old);
-        self.judge.synced(node, &durable);
+        self.judge_of_mut(node).booted(node, is_old);
+        self.synced(node, &durable);
         self.trace.note(self.now, || format!("n{node} starts{}", if is_old { " with an old release" } else { "" }));
         self.effects(node, effects);
-        if self.machines[node].boot == 1 {
-            self.after(TICK_MS, Due::Tick { node });
-        }
         self.relink();
     }
 
@@ -52,16 +48,22 @@ impl World {
         let unsynced = self.machines[node].disk.unsynced();
         let keep = if self.machines[node].is_stalled { 0 } else { self.rng.random_range(0..=unsynced) };
         let durable = self.machines[node].crash(keep);
-        self.judge.synced(node, &durable);
+        self.synced(node, &durable);
         self.trace.note(self.now, || format!("n{node} crashes; {keep} of {unsynced} unsynced commits survive"));
         self.relink();
+    }
+
+    /// Crashes a node, and starts it again.
+    pub fn restart(&mut self, node: usize) {
+        self.crash(node);
+        self.start(node);
     }
 
     /// Asks a node to finish what it has begun, and to take nothing new.
     pub fn begin_stop(&mut self, node: usize) {
         self.machines[node].node.iter_mut().for_each(Node::begin_stop);
         self.trace.note(self.now, || format!("n{node} begins to stop"));
-        self.input(node, Input::Tick);
+        self.wake(node);
     }
 
     /// Whether the driver would now end a node that stops.
@@ -73,7 +75,7 @@ impl World {
     /// Shuts a node down cleanly.
     pub fn stop(&mut self, node: usize) {
         let durable = self.machines[node].stop();
-        self.judge.synced(node, &durable);
+        self.synced(node, &durable);
         self.trace.note(self.now, || format!("n{node} stops cleanly"));
         self.relink();
     }
@@ -99,12 +101,20 @@ impl World {
         if let Some(running) = &mut self.machines[node].node {
             running.look_at_disk(free, 1_000);
             self.trace.note(self.now, || format!("{free} bytes are free on the disk of n{node}"));
+            self.set_timer(node);
         }
+    }
+
+    /// Tells a node whether its index is full. A restart forgets this.
+    pub fn fill_index(&mut self, node: usize, is_full: bool) {
+        self.machines[node].node.iter_mut().for_each(|it| it.look_at_index(u64::from(is_full) << 20, 1 << 20));
+        self.wake(node);
     }
 
     /// Moves the clock of a node forward by `ms` milliseconds.
     pub fn jump_clock(&mut self, node: usize, ms: u64) {
         self.machines[node].clock.jump(ms);
+        self.set_timer(node);
         self.trace.note(self.now, || format!("the clock of n{node} jumps {ms} ms"));
     }
 
@@ -118,6 +128,7 @@ impl World {
     /// Lets all clocks run again.
     pub fn run_clocks(&mut self) {
         self.machines.iter_mut().for_each(|m| m.clock.go());
+        (0..self.count()).for_each(|node| self.set_timer(node));
     }
 
     /// Lets all clocks jump to the time of the fastest.
@@ -125,6 +136,7 @@ impl World {
         let now = self.now;
         let fastest = self.machines.iter().map(|machine| machine.clock.read(now)).max().unwrap_or(now);
         self.machines.iter_mut().for_each(|machine| machine.clock.jump(machine.clock.read(now).until(fastest)));
+        (0..self.count()).for_each(|node| self.set_timer(node));
         self.trace.note(now, || format!("all clocks show {}", fastest.0));
     }
 
@@ -132,6 +144,14 @@ impl World {
     pub fn stall_disk(&mut self, node: usize) {
         self.machines[node].is_stalled = true;
         self.trace.note(self.now, || format!("the disk of n{node} stalls"));
+    }
+
+    /// Ends the stall of a disk.
+    pub fn end_stall(&mut self, node: usize) {
+        if std::mem::take(&mut self.machines[node].is_stalled) {
+            self.note(|| format!("the disk of n{node} syncs again"));
+            self.begin_sync(node);
+        }
     }
 
     /// Restarts a node, whose handshakes then name this level.
@@ -153,9 +173,9 @@ impl World {
         self.relink();
     }
 
-    /// Cuts all links between a node and the others.
+    /// Cuts all links between a node and the others of its cluster.
     pub fn isolate(&mut self, node: usize, cut: Cut) {
-        for other in (0..self.count()).filter(|other| *other != node) {
+        for other in self.peers(node) {
             self.cut(node, other, cut);
             self.cut(other, node, cut);
         }
@@ -183,7 +203,22 @@ impl World {
         self.trace.note(self.now, || format!("new layouts reach n{node} late"));
     }
 
-    /// Ends all cuts, all loss and doubling of messages, and the delays of new layouts.
+    /// Ends all faults, also those between regions.
+    pub fn recover(&mut self) {
+        self.heal();
+        self.wan.heal();
+        self.run_clocks();
+        for node in 0..self.count() {
+            self.resume(node);
+            self.end_stall(node);
+            self.leave_space(node, u64::MAX);
+            if !self.is_up(node) {
+                self.start(node);
+            }
+        }
+    }
+
+    /// Ends all cuts within clusters, all loss and doubling of messages, and the delays of new layouts.
     pub fn heal(&mut self) {
         self.network.heal();
         self.trace.note(self.now, || "the network heals".to_owned());
@@ -200,8 +235,9 @@ impl World {
 
     /// Tells each node which of its outgoing links opened or broke.
     fn relink(&mut self) {
+        self.break_streams(|_, _| false);
         for from in 0..self.count() {
-            for to in (0..self.count()).filter(|to| *to != from) {
+            for to in self.peers(from) {
                 let is_linked = self.is_up(from) && self.is_up(to) && self.network.is_connected(from, to);
                 let (peer, links) = (incarnation(to), &mut self.machines[from].links);
                 if is_linked && links.insert(to) {

@@ -12,6 +12,7 @@ use driftkv_core::node::{Node, Settings};
 use driftkv_core::time::Time;
 
 use super::disk::{Disk, Write};
+use super::timers::Timer;
 
 /// The clock of one machine.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,6 +50,10 @@ impl Clock {
 /// One machine.
 #[derive(Default)]
 pub struct Machine {
+    /// The index of its cluster.
+    pub cluster: usize,
+    /// When the node gets its next tick.
+    pub timer: Timer,
     /// The node, or `None` while it is down.
     pub node: Option<Node>,
     /// The disk. A crash keeps its synced commits.
@@ -68,9 +73,9 @@ pub struct Machine {
     pub is_old: bool,
     /// The level that its handshakes name, if a script has chosen one.
     pub level: Option<u32>,
-    /// The settings of its bucket, in runs with maps.
+    /// The settings of its bucket, in runs with maps or regions.
     pub bucket: Bucket,
-    /// Whether no sync of this boot ends any more.
+    /// Whether no sync ends.
     pub is_stalled: bool,
     /// Whether the node has said that it may be switched off, or that it must never serve again.
     pub is_spent: bool,
@@ -118,6 +123,7 @@ impl Machine {
     }
 
     fn forget(&mut self) {
+        self.timer = Timer::default();
         self.inbox.clear();
         self.links.clear();
         self.unreported = None;

@@ -42,6 +42,17 @@ pub struct Network {
     cuts: BTreeMap<(usize, usize), Cut>,
 }
 
+/// A message that a script has recorded.
+#[derive(Clone, Debug)]
+pub struct Recorded {
+    /// Its sender.
+    pub from: usize,
+    /// Its receiver.
+    pub to: usize,
+    /// The message.
+    pub envelope: Envelope,
+}
+
 /// A node, and a test for the messages to it.
 type Selection = (usize, fn(&Message) -> bool);
 

@@ -10,12 +10,14 @@ use driftkv_core::id::{Key, RequestId};
 use driftkv_core::time::Time;
 use rand::RngExt;
 
-use super::{Due, TICK_MS, World};
+use super::{Due, World};
 use crate::invariants::Invariant;
 use crate::invariants::watches::{self, Shown};
 use crate::trace;
 
-const WATCHERS: usize = 4;
+/// How many watchers a run has that is about watches.
+pub const WATCHERS: usize = 4;
+const LOOK_MS: u64 = 10;
 const WAIT_MS_MAX: u32 = 1_500;
 /// How long a client waits for an answer beyond its wait. Two reads fit into that.
 const PATIENCE_MS: u64 = 6_500;
@@ -66,20 +68,20 @@ struct Call {
 
 impl World {
     /// Starts the watchers. Several of them share a key and a mode, so that they share reads.
-    pub fn start_watchers(&mut self, keys: &[Key]) {
-        let strict = if self.config.mode == Mode::Leaderless { ReadMode::Monotonic } else { ReadMode::Linearizable };
-        for _ in 0..WATCHERS {
+    pub fn start_watchers(&mut self, count: usize, keys: &[Key]) {
+        let strict = if self.config(0).mode == Mode::Leaderless { ReadMode::Monotonic } else { ReadMode::Linearizable };
+        for _ in 0..count {
             let key = keys[self.rng.random_range(0..keys.len().min(2))].clone();
             let mode = if self.rng.random_bool(0.5) { strict } else { ReadMode::Eventual };
             let r = u32::from(self.rng.random_bool(0.3));
             let get = Get { key, mode, max_age_ms: 0, r, timeout_ms: 0 };
             self.watchers.all.push(Watcher { get, last: None, call: None });
         }
-        self.after(TICK_MS, Due::Watchers);
+        self.after(LOOK_MS, Due::Watchers);
     }
 
     pub(super) fn tick_watchers(&mut self) {
-        self.after(TICK_MS, Due::Watchers);
+        self.after(LOOK_MS, Due::Watchers);
         for at in 0..self.watchers.all.len() {
             let call = self.watchers.all[at].call;
             match call {
@@ -120,10 +122,8 @@ impl World {
         self.trace.note(self.now, || {
             format!("client {token} watches n{node} for {} ms: {}", watch.wait_ms, trace::request(&get))
         });
-        let at = self.machines[node].clock.read(self.now);
-        self.judge.facts.clocks[node] = at;
-        self.judge.asked(node, token, &get, self.terms(node, &get));
-        self.input(node, Input::Watch { token, at, watch });
+        self.show_request(node, token, &get);
+        self.input(node, Input::Watch { token, at: self.clock(node), watch });
         token
     }
 
@@ -139,17 +139,19 @@ impl World {
         self.trace.note(self.now, || {
             format!("client {token} hears n{node}, changed {is_changed}: {}", trace::outcome(&as_get))
         });
-        self.judge.replies(node, token, &as_get);
+        self.judge_of_mut(node).replies(node, token, &as_get);
         if self.watchers.all.is_empty() {
             return self.watchers.answers.push(outcome);
         }
         let is_his = |watcher: &&mut Watcher| watcher.call.is_some_and(|call| call.token == token);
         let Some(watcher) = self.watchers.all.iter_mut().find(is_his) else { return };
+        // A region refuses the bookmarks of one that it has not linked.
+        watcher.last.take_if(|_| matches!(outcome, Err(Failure::BadContext(_))));
         let (Some(call), Ok(watched)) = (watcher.call.take(), outcome) else { return };
         let is_time_up = self.machines[node].clock.read(self.now) >= call.until;
         let last = watcher.last.as_ref().filter(|_| call.has_bookmark).map(|last| &*last.reply);
         if let Some((invariant, what)) = watches::check(&watcher.get.key, last, &watched, is_time_up) {
-            self.judge.breach(invariant, format!("n{node} answers client {token}: {what}"));
+            self.clusters[0].judge.breach(invariant, format!("n{node} answers client {token}: {what}"));
         }
         if let (ReadMode::Linearizable, Reply::Get { siblings, .. }) = (watcher.get.mode, &*watched.reply) {
             let (key, value) = (watcher.get.key.clone(), siblings.first().map(|payload| payload.request));
@@ -159,7 +161,7 @@ impl World {
         watcher.last = Some(watched);
     }
 
-    /// Lets a cluster that has come to rest go on, until each watcher has seen what a strict get shows.
+    /// Lets clusters that have come to rest go on, until each watcher has seen what a strict get shows.
     pub fn judge_watchers(&mut self) {
         if self.watchers.all.is_empty() {
             return;
@@ -167,14 +169,14 @@ impl World {
         self.align_clocks();
         let until = self.now.plus(3 * PATIENCE_MS);
         for at in 0..self.watchers.all.len() {
-            while self.judge.breaches.is_empty() {
+            while self.is_sound() {
                 let shown = self.strict_get(self.watchers.all[at].get.key.clone(), until);
                 let seen = self.watchers.all[at].last.as_ref().map(|last| Shown::of(&last.reply));
                 if shown.is_some() && seen == shown {
                     break;
                 }
                 if self.now >= until {
-                    self.judge.breach(Invariant::WatchersLearn, format!("a watcher ends with {seen:?}, not {shown:?}"));
+                    self.breach(Invariant::WatchersLearn, format!("a watcher ends with {seen:?}, not {shown:?}"));
                     return;
                 }
             }
@@ -182,7 +184,7 @@ impl World {
     }
 
     fn strict_get(&mut self, key: Key, until: Time) -> Option<Shown> {
-        let mode = if self.config.mode == Mode::Leaderless { ReadMode::Monotonic } else { ReadMode::Linearizable };
+        let mode = if self.config(0).mode == Mode::Leaderless { ReadMode::Monotonic } else { ReadMode::Linearizable };
         let (members, token, until) = (self.members(), self.watch_token(), until.max(self.now.plus(1_000)));
         let node = members[self.rng.random_range(0..members.len())];
         self.ask(node, token, Request::Get(Get { key, mode, max_age_ms: 0, r: 0, timeout_ms: 0 }));

@@ -93,7 +93,7 @@ impl Grants {
     /// Otherwise the repairs that cross each drop would keep the key from being reaped for longer and longer.
     pub(super) fn end_pauses(&mut self, key: &Key, now: Time) {
         let is_own = self.paused.get(&entry_of(key)).is_some_and(|pause| pause.position == key.position());
-        if is_own && !self.is_paused(key, now) {
+        if is_own && !self.is_paused(key, now) && !planted(Bug::PausesGrowAcrossRounds) {
             self.paused.remove(&entry_of(key));
         }
     }

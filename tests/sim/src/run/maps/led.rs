@@ -4,7 +4,7 @@
 //! Each update of unknown outcome doubles the search. So answers count even if their client has given up, and updates
 //! that no disk ever had are left out. Both only make the check stricter.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use driftkv_core::effect::{Reply, Request};
@@ -14,14 +14,12 @@ use driftkv_core::time::Time;
 
 use crate::invariants::Invariant;
 use crate::invariants::values::{Act, NAMES, acts_of, amount};
+use crate::run::linearizable::{self, Linearizable};
 use crate::world::World;
 use crate::world::buckets::Terms;
 
-/// The search gives up after so many states, and the run fails.
-const STATES_MAX: usize = 1 << 20;
-
 /// A map as one client would see it alone. Each field and each counter says whether it expires.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Model {
     fields: [Option<(Bytes, bool)>; NAMES.len()],
     counts: [Option<(i64, bool)>; NAMES.len()],
@@ -147,60 +145,46 @@ impl History {
     /// Reports each map whose history has no order. Returns how many operations were answered.
     pub fn judge(&self, world: &mut World) -> usize {
         for (key, all) in &self.operations {
-            let mut history: Vec<&Operation> = all
+            let history: Vec<&Operation> = all
                 .iter()
                 .filter(|operation| {
-                    operation.end.is_some() || operation.request.is_some_and(|id| world.judge.has_written(id))
+                    operation.end.is_some() || operation.request.is_some_and(|id| world.judge().has_written(id))
                 })
                 .collect();
-            // A leader answers in the order in which it works, so the search tries that order first.
-            history.sort_by_key(|operation| (operation.end.is_none(), operation.end));
-            let mut seen = HashSet::new();
-            let is_found = |width| {
-                seen.clear();
-                has_order(&history, width, 0, &Model::default(), &mut seen)
-            };
-            if ![2, 4, 8, usize::MAX].into_iter().any(is_found) {
-                let verdict = if seen.len() < STATES_MAX { "is not linearizable" } else { "is too hard to judge" };
+            if let Err(verdict) = linearizable::check(history.iter().copied()) {
                 let lines: Vec<String> = history.iter().map(|operation| format!("\n  {operation:?}")).collect();
                 let what = format!("{:?} {verdict}:{}", key.key(), lines.concat());
-                world.judge.breach(Invariant::Linearizable, what);
+                world.breach(Invariant::Linearizable, what);
             }
         }
         self.operations.values().flatten().filter(|operation| operation.end.is_some()).count()
     }
 }
 
-/// Whether the operations that are not in `done` have an order from this map on. Of those that were answered, only the
-/// first `width` may come next. A narrow search is quick, and mostly enough.
-fn has_order(
-    history: &[&Operation],
-    width: usize,
-    done: u128,
-    model: &Model,
-    seen: &mut HashSet<(u128, Model)>,
-) -> bool {
-    let left = || history.iter().enumerate().filter(|(i, _)| done >> i & 1 == 0);
-    let Some(first_end) = left().filter_map(|(_, operation)| operation.end).min() else { return true };
-    if seen.len() >= STATES_MAX || !seen.insert((done, model.clone())) {
-        return false;
+impl Linearizable for Operation {
+    type State = Model;
+    type Id = Model;
+
+    fn id_of(model: &Model) -> Model {
+        model.clone()
     }
-    let ready = || left().filter(|(_, operation)| operation.start <= first_end);
-    // A read changes nothing, so no order is lost if it comes as early as it can.
-    if let Some((i, _)) = ready().find(|(_, operation)| operation.acts.is_empty() && operation.fits(model)) {
-        return has_order(history, width, done | 1 << i, model, seen);
+
+    fn span(&self) -> (Time, Option<Time>) {
+        (self.start, self.end)
     }
-    let befores = model.with_all_decays();
-    let near = ready().enumerate().filter(|(place, (_, operation))| *place < width || operation.end.is_none());
-    near.map(|(_, next)| next).any(|(i, operation)| {
-        befores.iter().any(|before| {
-            operation.is_mortal.iter().any(|is_mortal| {
-                let next = before.clone().after(&operation.acts, *is_mortal);
-                let is_useful = operation.end.is_some() || next != *before;
-                is_useful && operation.fits(&next) && has_order(history, width, done | 1 << i, &next, seen)
-            })
-        })
-    })
+
+    fn only_reads(&self, model: &Model) -> bool {
+        self.acts.is_empty() && self.fits(model)
+    }
+
+    fn successors(&self, model: &Model) -> Vec<Model> {
+        let mut all = Vec::new();
+        for before in model.with_all_decays() {
+            let afters = self.is_mortal.iter().map(|is_mortal| before.clone().after(&self.acts, *is_mortal));
+            all.extend(afters.filter(|next| (self.end.is_some() || *next != before) && self.fits(next)));
+        }
+        all
+    }
 }
 
 #[cfg(test)]
@@ -217,7 +201,7 @@ mod tests {
     }
 
     fn is_linearizable(history: &[Operation]) -> bool {
-        has_order(&history.iter().collect::<Vec<_>>(), usize::MAX, 0, &Model::default(), &mut HashSet::new())
+        linearizable::check(history).is_ok()
     }
 
     #[test]

@@ -10,9 +10,9 @@ use driftkv_core::map::{self, Content};
 use driftkv_core::message::{Message, Move, Reap};
 
 use super::clients::Wish;
-use super::stage::{REAP_AFTER_MS, Set, Stage};
 use crate::invariants::Invariant;
-use crate::run::{Options, Outcome, redis};
+use crate::run::scenes::scenes;
+use crate::run::stage::{REAP_AFTER_MS, Stage};
 use crate::world::network::Cut;
 use crate::world::{incarnation, member};
 
@@ -41,15 +41,6 @@ use order::{
     two_updates_put_the_same_fields,
 };
 use watches::{a_watch_arrives_during_a_slow_read, a_watched_change_reaches_only_one_owner};
-
-pub(in crate::run) type Scene = (&'static str, Set, fn(&mut Stage));
-
-macro_rules! scenes {
-    ($($name:ident: $set:ident,)*) => {
-        pub(in crate::run) const SCENES: &[Scene] = &[$((stringify!($name), Set::$set, $name)),*];
-    };
-}
-pub(in crate::run) use scenes;
 
 scenes! {
     a_slow_clock_replaces_the_winner: Three,
@@ -98,23 +89,6 @@ scenes! {
     only_retries_count_between_rollouts: Usual,
     a_watched_change_reaches_only_one_owner: Four,
     a_watch_arrives_during_a_slow_read: Four,
-}
-
-/// The names of all scenes.
-pub fn names() -> impl Iterator<Item = &'static str> {
-    SCENES.iter().chain(redis::scenes::SCENES).map(|(name, ..)| *name).chain(crate::run::regions::scenes::names())
-}
-
-/// Plays the scene with this name, if there is one.
-pub fn play(name: &str, options: Options) -> Option<Outcome> {
-    let find = |scenes: &[Scene]| scenes.iter().find(|(known, ..)| *known == name).copied();
-    let of_redis = find(redis::scenes::SCENES);
-    let Some((_, set, script)) = of_redis.or_else(|| find(SCENES)) else {
-        return crate::run::regions::scenes::play(name, options);
-    };
-    let mut stage = Stage::new(set, of_redis.is_some(), options);
-    script(&mut stage);
-    Some(stage.end())
 }
 
 /// The first value would lose against the second. So it must also lose against the successor of that one.
@@ -205,8 +179,7 @@ fn a_first_attempt_reaches_a_fallback_after_the_round(stage: &mut Stage) {
     let late = stage.update(&[(0, Wish::Add)]);
     stage.retry(owner, &late);
     stage.wait_until("a round ends", |stage| stage.has_combined(owner));
-    stage.world.crash(fallback);
-    stage.world.start(fallback);
+    stage.world.restart(fallback);
     stage.wait(300);
     cut_off(stage, fallback);
     stage.send(fallback, &late);
@@ -243,8 +216,7 @@ fn a_crash_loses_two_increments(stage: &mut Stage) {
     stage.world.heal();
     stage.post(0, &second);
     stage.wait(10);
-    stage.world.crash(0);
-    stage.world.start(0);
+    stage.world.restart(0);
     stage.wait(300);
     stage.retry(1, &first);
 }

@@ -194,7 +194,7 @@ impl Clients {
         let own = own.filter(|text| !chance(world, self.shared) && (*numbers < ADDS_MAX || !text.contains("$n")));
         let text = own.or_else(|| SHARED.choose(&mut world.rng)).expect("there are commands");
         let node = world.any_node();
-        let deadline_ms = world.judge.facts.clocks[node].0 + world.rng.random_range(1..self.ttl_ms);
+        let deadline_ms = world.facts().clocks[node].0 + world.rng.random_range(1..self.ttl_ms);
         let filled = text.replace("$n", &(1u64 << (2 * *numbers)).to_string()).replace("$t", &deadline_ms.to_string());
         (self.next, *numbers) = (self.next + 1, *numbers + u32::from(text.contains("$n")));
         transaction(&filled.replace("$v", &format!("v{}", self.next)))

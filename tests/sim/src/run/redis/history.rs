@@ -15,14 +15,9 @@ use driftkv_core::time::Time;
 use super::clients::Wish;
 use crate::invariants::Invariant;
 use crate::invariants::redis::model::Model;
+use crate::run::linearizable::{self, Linearizable};
 use crate::trace;
 use crate::world::World;
-
-/// The search gives up after so many states, and the run fails.
-const STATES_MAX: usize = 1 << 20;
-
-/// The places that a search has been: the operations that are done, and the value.
-type Seen = BTreeSet<(u128, Option<(Type, BTreeMap<Bytes, Bytes>, Option<u64>)>)>;
 
 #[derive(Debug)]
 struct Operation {
@@ -63,10 +58,6 @@ impl Operation {
             _ => self.wish.transaction.is_none(),
         }
     }
-
-    fn end(&self) -> Option<Time> {
-        self.end.as_ref().map(|(at, _)| *at)
-    }
 }
 
 /// The operations that may have had an effect or shown one, by their tokens.
@@ -89,7 +80,7 @@ impl History {
             }
             Ok(Reply::Redis { outcome, .. }) => {
                 operation.end = Some((world.now, outcome.clone()));
-                operation.fastest_ms = world.judge.facts.clocks.iter().max().map_or(0, |clock| clock.0);
+                operation.fastest_ms = world.facts().clocks.iter().max().map_or(0, |clock| clock.0);
             }
             Err(failure) if !failure.maybe_applied() => drop(self.0.remove(&token)),
             _ => {}
@@ -100,26 +91,18 @@ impl History {
     pub fn require_outcomes(&self, world: &mut World) {
         if let Some((token, _)) = self.0.iter().find(|(_, operation)| operation.end.is_none()) {
             let what = format!("client {token} does not learn the outcome of its write");
-            world.judge.breach(Invariant::RepliesAreExact, what);
+            world.breach(Invariant::RepliesAreExact, what);
         }
     }
 
     /// Reports each key whose history has no order. Returns how many operations were answered.
     pub fn judge(&self, world: &mut World, invariant: Invariant) -> usize {
         for key in self.0.values().map(|operation| operation.wish.key).collect::<BTreeSet<_>>() {
-            let counts = |it: &&Operation| it.wish.key == key && (it.end.is_some() || world.judge.has_written(it.id));
-            let mut history: Vec<&Operation> = self.0.values().filter(counts).collect();
-            // Nodes mostly answer in the order in which they work, so the search tries that order first.
-            history.sort_by_key(|operation| (operation.end.is_none(), operation.end()));
-            let mut seen = Seen::new();
-            let is_found = |width| {
-                seen.clear();
-                has_order(&history, width, 0, &None, &mut seen)
-            };
-            if ![1, 2, 4, 8, usize::MAX].into_iter().any(is_found) {
-                let verdict = if seen.len() < STATES_MAX { "is not linearizable" } else { "is too hard to judge" };
+            let counts = |it: &&Operation| it.wish.key == key && (it.end.is_some() || world.judge().has_written(it.id));
+            let history: Vec<&Operation> = self.0.values().filter(counts).collect();
+            if let Err(verdict) = linearizable::check(history.iter().copied()) {
                 let lines: Vec<String> = history.iter().map(|operation| line(operation)).collect();
-                world.judge.breach(invariant, format!("key {key} {verdict}:{}", lines.concat()));
+                world.breach(invariant, format!("key {key} {verdict}:{}", lines.concat()));
             }
         }
         self.0.values().filter(|operation| operation.end.is_some()).count()
@@ -131,25 +114,25 @@ fn line(Operation { id, wish, start, end, .. }: &Operation) -> String {
     format!("\n  p{} from {}: {what}, until {end:?}", id.0 >> 64, start.0)
 }
 
-/// Whether the operations that are not in `done` have an order from this value on. Of those that were answered, only
-/// the first `width` may come next. A narrow search is quick, and mostly enough.
-fn has_order(history: &[&Operation], width: usize, done: u128, value: &Option<Value>, seen: &mut Seen) -> bool {
-    let left = || history.iter().enumerate().filter(|(i, _)| done >> i & 1 == 0);
-    let Some(first_end) = left().filter_map(|(_, operation)| operation.end()).min() else { return true };
-    let place = (done, value.clone().map(|value| (value.kind, value.fields, value.expires_ms)));
-    if seen.len() >= STATES_MAX || !seen.insert(place) {
-        return false;
+impl Linearizable for Operation {
+    type State = Option<Value>;
+    type Id = Option<(Type, BTreeMap<Bytes, Bytes>, Option<u64>)>;
+
+    fn id_of(value: &Option<Value>) -> Self::Id {
+        value.clone().map(|value| (value.kind, value.fields, value.expires_ms))
     }
-    let ready = || left().filter(|(_, operation)| operation.start <= first_end);
-    // A read changes nothing, so no order is lost if it comes as early as it can.
-    if let Some((i, _)) = ready().find(|(_, it)| it.is_like_a_read() && it.after(value).as_ref() == Some(value)) {
-        return has_order(history, width, done | 1 << i, value, seen);
+
+    fn span(&self) -> (Time, Option<Time>) {
+        (self.start, self.end.as_ref().map(|(at, _)| *at))
     }
-    let expires_ms = value.as_ref().and_then(|value| value.expires_ms);
-    let near = ready().enumerate().filter(|(place, (_, operation))| *place < width || operation.end.is_none());
-    near.map(|(_, next)| next).any(|(i, operation)| {
-        let expired = expires_ms.is_some_and(|at_ms| at_ms <= operation.fastest_ms).then_some(&None);
-        let mut afters = [value].into_iter().chain(expired).filter_map(|before| operation.after(before));
-        afters.any(|after| has_order(history, width, done | 1 << i, &after, seen))
-    })
+
+    fn only_reads(&self, value: &Option<Value>) -> bool {
+        self.is_like_a_read() && self.after(value).as_ref() == Some(value)
+    }
+
+    fn successors(&self, value: &Option<Value>) -> Vec<Option<Value>> {
+        let expires_ms = value.as_ref().and_then(|value| value.expires_ms);
+        let expired = expires_ms.is_some_and(|at_ms| at_ms <= self.fastest_ms).then_some(&None);
+        [value].into_iter().chain(expired).filter_map(|before| self.after(before)).collect()
+    }
 }

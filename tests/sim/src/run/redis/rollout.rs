@@ -69,7 +69,7 @@ fn begin(world: &mut World) -> Phase {
             return Phase::Stopping(node);
         }
     };
-    world.judge.has_moves = true;
+    world.judge_mut().has_moves = true;
     world.propose(node, order);
     Phase::Waiting
 }

@@ -10,8 +10,8 @@ use driftkv_core::redis::{Frame, Outcome, Snapshot, Transaction};
 
 use crate::invariants::Invariant::{self, ChangesStay, ExpiriesAreKept, LastWriteWins, RemovedForGood};
 use crate::invariants::redis::model::transaction;
-use crate::run::maps::scenes::{Scene, scenes};
-use crate::run::maps::stage::{REAP_AFTER_MS, Set, Stage};
+use crate::run::scenes::scenes;
+use crate::run::stage::{REAP_AFTER_MS, Stage};
 use crate::world::network::Cut;
 use crate::world::{PARTITIONS, index, member};
 
@@ -90,7 +90,7 @@ fn attempt(stage: &mut Stage, node: usize, transaction: &Transaction, w: u32) ->
 
 /// The owners of the key, in the order in which they run its transactions.
 fn row(stage: &Stage) -> Vec<usize> {
-    let slots = stage.world.judge.facts.layout.row(stage.map.partition(PARTITIONS));
+    let slots = stage.world.facts().layout.row(stage.map.partition(PARTITIONS));
     slots.iter().filter_map(|slot| slot.reader()).map(index).collect()
 }
 
@@ -289,7 +289,7 @@ fn a_silent_cut_hides_the_first_owner_of_an_idle_key(stage: &mut Stage) {
 /// Each window leaves an expiry entry, and each restart a writer and a baseline. The key is never idle.
 fn a_busy_limiter_goes_through_rollouts(stage: &mut Stage) {
     // There are more writes than the oracle can tell apart.
-    stage.world.judge.redis = None;
+    stage.world.judge_mut().redis = None;
     for window in (0..60).cycle().take(120) {
         let node = window % 3;
         let first = run(stage, node, "INCRBY 1");

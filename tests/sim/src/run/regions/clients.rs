@@ -1,12 +1,10 @@
-//! The clients of a run with regions. Each request goes to any region, with a context or bookmark from any other.
+//! The clients of a run with regions. Each request goes to any region, with a context from any other.
 //! Each seed has its own mix. Long pauses let the regions reap between the writes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use driftkv_core::effect::{
-    AdminRequest, Get, Input, Intent, Put, ReadMode, RegionWait, Reply, Request, Watch, Watched, Write,
-};
+use driftkv_core::effect::{Get, Intent, Put, ReadMode, RegionWait, Reply, Request, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::map::{Change, Edit, Update};
 use driftkv_core::time::Time;
@@ -14,34 +12,21 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::chance;
-use super::world::{Answer, SHARED, World};
-use crate::invariants::Invariant;
 use crate::invariants::redis::model::transaction;
-use crate::invariants::watches::Shown;
-use crate::trace;
+use crate::invariants::regions::{COUNTED, HITS, RETRIED, local_key};
+use crate::world::World;
+use crate::world::buckets::BUCKET;
 
-/// The counter whose increments are sent once and may be removed, and the one whose increments are retried.
-pub const COUNTED: &str = "c";
-pub const RETRIED: &str = "r";
-/// The Redis key that only counts.
-pub const HITS: &str = "hits";
 /// So many powers of four fit into a count.
 const ADDS_MAX: u32 = 30;
 /// What is sent to the other Redis key. `$t` becomes a deadline.
 const SESSION: [&str; 7] =
     ["SET v", "SET v PXAT $t", "DEL", "DEL", "PEXPIREAT $t", "HSET a v", "INCRBY 1; PEXPIREAT $t NX"];
-/// How long a watch waits. A watcher must learn of the final state sooner.
-const WAIT_MS: u32 = 4_000;
-
-/// A key of the bucket that no region shares.
-pub fn local_key() -> Key {
-    Key::new("local", "local")
-}
 
 /// Two plain keys, a map, and two Redis keys.
 pub fn shared_keys() -> [Key; 5] {
-    let redis = |name| Key::redis(SHARED.as_bytes(), name);
-    [Key::new(SHARED, "k0"), Key::new(SHARED, "k1"), Key::map(SHARED, "m"), redis(HITS), redis("session")]
+    let redis = |name| Key::redis(BUCKET.as_bytes(), name);
+    [Key::new(BUCKET, "k0"), Key::new(BUCKET, "k1"), Key::map(BUCKET, "m"), redis(HITS), redis("session")]
 }
 
 /// Makes and sends requests that the oracle can tell apart.
@@ -50,6 +35,8 @@ pub struct Writer {
     /// The last token, which also numbers the writes.
     pub next: u64,
     adds: BTreeMap<&'static str, u32>,
+    /// The last context of each key, with the puts whose values came with it.
+    reads: BTreeMap<Key, (Bytes, BTreeSet<RequestId>)>,
 }
 
 /// A write, with the counter that it adds to and the amount.
@@ -89,16 +76,17 @@ impl Writer {
 
     /// Returns the token.
     pub fn write(&mut self, world: &mut World, node: usize, (put, adds): CountedPut) -> u64 {
-        world.oracle.asked(self.next + 1, world.hosts[node].cluster, &put, adds);
+        world.oracle.asked(self.next + 1, world.cluster_of(node), &put, adds);
+        if !put.key.has_items() {
+            world.announce(&put, &self.reads.get(&put.key).cloned().unwrap_or_default().1);
+        }
         self.ask(world, node, Request::Put(put))
     }
 
     fn ask(&mut self, world: &mut World, node: usize, request: Request) -> u64 {
         self.next += 1;
-        let (token, at) = (self.next, world.clock(world.hosts[node].cluster));
-        world.note(|| format!("client {token} asks n{node}: {}", trace::request(&request)));
-        world.input(node, Input::Client { token, has_priority: false, at, request });
-        token
+        world.ask(node, self.next, request);
+        self.next
     }
 }
 
@@ -112,16 +100,6 @@ enum Errand {
     Confirm(RequestId, usize),
 }
 
-#[derive(Debug)]
-struct Watcher {
-    key: Key,
-    last: Option<Watched>,
-    /// The token of its call, with the node and its boot.
-    call: Option<(u64, usize, u32)>,
-    /// When it last heard a read that needed a fallback, because the answer of an owner was lost or late.
-    sloppy_at: Time,
-}
-
 /// All clients of a run.
 #[derive(Debug)]
 pub struct Clients {
@@ -133,11 +111,9 @@ pub struct Clients {
     retried: u32,
     pause_ms: u64,
     next: Time,
-    contexts: BTreeMap<Key, Bytes>,
     errands: BTreeMap<u64, Errand>,
     /// Each with its time and its node.
     retries: Vec<(Time, usize, CountedPut)>,
-    watcher: Watcher,
 }
 
 impl Clients {
@@ -154,84 +130,43 @@ impl Clients {
             retried: pick([0, 0, 30, 70]),
             pause_ms: pick([60, 150, 300, 600]).into(),
             next: Time(150),
-            contexts: BTreeMap::new(),
             errands: BTreeMap::new(),
             retries: Vec::new(),
-            watcher: Watcher {
-                key: keys.iter().find(|key| !key.is_redis()).unwrap_or(&all[0]).clone(),
-                last: None,
-                call: None,
-                sloppy_at: Time(0),
-            },
             keys,
         }
     }
 
+    /// A key that clients write and that can be watched, if there is one.
+    pub fn watched_key(&self) -> Key {
+        self.keys.iter().find(|key| !key.is_redis()).unwrap_or(&shared_keys()[0]).clone()
+    }
+
     pub fn hear(&mut self, world: &mut World) {
-        for (token, answer) in std::mem::take(&mut world.answers) {
-            match (self.errands.remove(&token), answer) {
-                (Some(Errand::KeepContext(key)), Answer::Reply(Ok(Reply::Get { context, .. }))) => {
-                    self.contexts.insert(key, context);
+        for (token, outcome) in std::mem::take(&mut world.replies) {
+            match (self.errands.remove(&token), outcome) {
+                (Some(Errand::KeepContext(key)), Ok(Reply::Get { context, siblings, .. })) => {
+                    self.writer.reads.insert(key, (context, siblings.iter().map(|it| it.request).collect()));
                 }
-                (Some(Errand::Wait(node, put)), Answer::Reply(Ok(reply))) => self.wait(world, node, &put, &reply),
-                (Some(Errand::Confirm(request, cluster)), Answer::Delivered(Ok(()))) => {
-                    world.oracle.delivered(request, cluster)
-                }
-                (_, Answer::Watched(outcome)) if self.watcher.call.take_if(|(of, ..)| *of == token).is_some() => {
-                    self.on_watched(world, outcome.ok());
-                }
+                (Some(Errand::Wait(node, put)), Ok(reply)) => self.wait(world, node, &put, &reply),
                 _ => {}
+            }
+        }
+        for (token, outcome) in std::mem::take(&mut world.waits) {
+            if let (Some(Errand::Confirm(request, cluster)), Ok(())) = (self.errands.remove(&token), outcome) {
+                world.oracle.delivered(request, cluster);
             }
         }
     }
 
     fn wait(&mut self, world: &mut World, node: usize, put: &Put, reply: &Reply) {
-        let partners = world.node(node).and_then(|node| node.layout()).map(|layout| world.partners(layout));
+        let partners = world.layout_of(node).map(|layout| world.partners(layout));
         let Some(&other) = partners.unwrap_or_default().choose(&mut world.rng) else { return };
-        let (regions, holders) = (vec![world.clusters[other].name.to_owned()], Some(reply.achieved().nodes.clone()));
+        let (regions, holders) =
+            (vec![world.clusters[other].region.name.to_owned()], Some(reply.achieved().nodes.clone()));
         let wait = RegionWait { key: put.key.clone(), regions, holders, timeout_ms: 0 };
         self.writer.next += 1;
         self.errands.insert(self.writer.next, Errand::Confirm(put.request, other));
-        world.note(|| format!("the wait {} begins at n{node}, for cluster {other}", self.writer.next));
-        world.input(
-            node,
-            Input::Admin { token: self.writer.next, request: AdminRequest::WaitForRegions(Box::new(wait)) },
-        );
-    }
-
-    fn on_watched(&mut self, world: &mut World, watched: Option<Watched>) {
-        let shown = |watched: &Option<Watched>| watched.as_ref().map(|watched| Shown::of(&watched.reply));
-        let is_changed = watched.as_ref().is_some_and(|watched| watched.is_changed);
-        world.oracle.counts.watches += usize::from(is_changed);
-        if is_changed && shown(&watched) == shown(&self.watcher.last) {
-            world
-                .oracle
-                .breach(Invariant::WatchesReportChanges, format!("a watch reports {:?} again", shown(&watched)));
-        }
-        if watched.as_ref().is_some_and(|watched| !watched.reply.achieved().is_strict) {
-            self.watcher.sloppy_at = world.now;
-        }
-        // A bookmark may be refused, because its region is not linked yet.
-        self.watcher.last = watched;
-    }
-
-    /// Lets the watcher call again, if its call has ended or its node is gone.
-    fn watch(&mut self, world: &mut World) {
-        let is_open = |(_, node, boot): (u64, usize, u32)| {
-            let host = &world.hosts[node];
-            let is_member = world.clusters[host.cluster].is_wanted && world.members(host.cluster).contains(&node);
-            is_member && host.machine.node.is_some() && host.machine.boot == boot
-        };
-        if self.watcher.call.is_some_and(is_open) {
-            return;
-        }
-        let cluster = *world.wanted().choose(&mut world.rng).expect("a region is left");
-        let (node, since) = (world.any_member(cluster), self.watcher.last.as_ref().map(|last| last.bookmark.clone()));
-        self.writer.next += 1;
-        self.watcher.call = Some((self.writer.next, node, world.hosts[node].machine.boot));
-        world.note(|| format!("watcher {} asks n{node}", self.writer.next));
-        let watch = Watch { get: get(&self.watcher.key), since: since.unwrap_or_default(), wait_ms: WAIT_MS };
-        world.input(node, Input::Watch { token: self.writer.next, at: world.clock(cluster), watch });
+        world.wait_for_regions(node, self.writer.next, wait);
     }
 
     /// Sends what is due.
@@ -244,11 +179,12 @@ impl Clients {
         }
         let pause_ms = if chance(world, 40) { 30 } else { self.pause_ms };
         self.next = world.now.plus(world.rng.random_range(1..pause_ms));
-        self.watch(world);
         let key = self.keys.choose(&mut world.rng).cloned().filter(|_| chance(world, 90)).unwrap_or_else(local_key);
         let node = any_node(world);
         if chance(world, 20) {
-            let token = self.writer.ask(world, node, Request::Get(get(&key)));
+            let mode = ReadMode::monotonic_if(!key.is_redis() && chance(world, 40));
+            let get = Get { key: key.clone(), mode, max_age_ms: 0, r: 0, timeout_ms: 0 };
+            let token = self.writer.ask(world, node, Request::Get(get));
             self.errands.insert(token, Errand::KeepContext(key));
         } else if let Some((put, adds)) = self.choose(world, node, &key) {
             if adds.is_some_and(|(name, _)| name == RETRIED) {
@@ -272,7 +208,7 @@ impl Clients {
         let put = match (key.is_redis(), key.is_map()) {
             (true, _) if key.key() == HITS => return self.writer.add(HITS),
             (true, _) => {
-                let deadline = world.clock(world.hosts[node].cluster).plus(life_ms).0.to_string();
+                let deadline = world.clock(node).plus(life_ms).0.to_string();
                 self.writer.command(key, &SESSION.choose(&mut world.rng)?.replace("$t", &deadline))
             }
             (_, true) if removes => self.writer.update([COUNTED, COUNTED, "f"].choose(&mut world.rng)?, Edit::Remove),
@@ -284,53 +220,17 @@ impl Clients {
             (_, true) if chance(world, self.retried) && world.is_linked() => return self.writer.add(RETRIED),
             (_, true) => return self.writer.add(COUNTED),
             _ if removes => self.writer.delete(key),
-            _ => {
-                Put { ttl_ms, ..self.writer.put(key) }.with_context(self.contexts.get(key).cloned().unwrap_or_default())
-            }
+            _ => Put { ttl_ms, ..self.writer.put(key) }
+                .with_context(self.writer.reads.get(key).cloned().unwrap_or_default().0),
         };
         Some((put, None))
     }
-
-    /// Lets regions that agree go on, until the watcher has seen what a get shows. Messages are still lost by chance,
-    /// so a sloppy read within the first two waits gives it two more.
-    pub fn judge_watchers(&mut self, world: &mut World) {
-        let (began, patience_ms, mut shown, mut look_at) = (world.now, 2 * u64::from(WAIT_MS), None, world.now);
-        let cluster = world.wanted()[0];
-        let (mut node, mut token) = (world.any_member(cluster), 0);
-        while world.advance() {
-            if let Some((_, Answer::Reply(Ok(reply)))) = world.answers.iter().find(|(to, _)| *to == token) {
-                shown = Some(Shown::of(reply));
-            }
-            self.hear(world);
-            let seen = self.watcher.last.as_ref().map(|last| Shown::of(&last.reply));
-            if shown.is_some() && seen == shown {
-                return;
-            }
-            if world.now >= self.watcher.sloppy_at.clamp(began, began.plus(patience_ms)).plus(patience_ms) {
-                return world
-                    .oracle
-                    .breach(Invariant::WatchersLearn, format!("a watcher ends with {seen:?}, not {shown:?}"));
-            }
-            if world.now >= look_at {
-                look_at = world.now.plus(200);
-                self.watch(world);
-                // An order that was under way when the regions agreed may have removed the node.
-                if !world.members(cluster).contains(&node) {
-                    node = world.any_member(cluster);
-                }
-                token = self.writer.ask(world, node, Request::Get(get(&self.watcher.key)));
-            }
-        }
-    }
-}
-
-fn get(key: &Key) -> Get {
-    Get { key: key.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 }
 }
 
 /// A member of any cluster that runs, also of one that was given up or restored.
 fn any_node(world: &mut World) -> usize {
-    let running: Vec<usize> = (0..world.clusters.len()).filter(|cluster| !world.present(*cluster).is_empty()).collect();
+    let running: Vec<usize> =
+        (0..world.clusters.len()).filter(|cluster| !world.present_in(*cluster).is_empty()).collect();
     let cluster = *running.choose(&mut world.rng).expect("a region is left");
     world.any_member(cluster)
 }

@@ -3,20 +3,21 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_core::buckets::Conflicts;
+use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::AdminRequest;
-use driftkv_core::layout::{Duty, Edit, Layout, MOVE_RATE_DEFAULT, Member, Order, Restored, Stage};
-use driftkv_core::node::Node;
+use driftkv_core::layout::{Duty, Edit, MOVE_RATE_DEFAULT, Member, Order, Restored, Stage};
 use driftkv_core::regions::Declaration;
-use driftkv_core::store::Space;
 use driftkv_core::time::Time;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
-use super::world::{Cluster, SHARED, World};
 use super::{ACT_MS, chance};
-use crate::world::disk::{Disk, MARK, read_mark};
+use crate::world::backups::Snapshot;
+use crate::world::buckets::BUCKET;
+use crate::world::clusters::Region;
 use crate::world::machine::Machine;
-use crate::world::{incarnation, member};
+use crate::world::{PARTITIONS, World, incarnation, member};
 
 /// The names of the regions.
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -48,7 +49,7 @@ enum Plot {
 pub struct Backup {
     /// The cluster that they will make.
     copy: usize,
-    disks: Vec<(usize, Disk, u32)>,
+    snapshots: Vec<Snapshot>,
 }
 
 /// The schedule of changes.
@@ -88,7 +89,7 @@ impl Operator {
         let restores =
             self.plot.is_some_and(|(_, plot)| matches!(plot, Plot::TrialRestore | Plot::Restore | Plot::Disaster));
         if restores && self.backup.is_none() && world.now >= self.backup_at && !self.lost.contains_key(&0) {
-            self.backup = Some(back_up(world, 0));
+            self.backup = back_up(world, 0);
         }
         if let Some((_, plot)) = self.plot.take_if(|(at, _)| *at <= world.now) {
             self.play(world, plot);
@@ -128,24 +129,28 @@ impl Operator {
 
     fn change_members(&mut self, world: &mut World) {
         let cluster = *world.wanted().choose(&mut world.rng).expect("a region is left");
-        let (node, layout) = (world.any_member(cluster), world.clusters[cluster].layout.clone());
-        if world.hosts.len() >= GROWN {
+        let (node, layout) = (world.any_member(cluster), world.layout(cluster).clone());
+        if world.count() >= GROWN {
             return;
         }
-        let newcomer = world.add_host(cluster, Machine::default());
+        let newcomer = world.install(cluster, Machine::default());
         let is_whole = layout.is_settled() && world.oracle.counts.events[2] == 0 && !self.lost.contains_key(&cluster);
         if layout.replication_factor > 1 && is_whole && chance(world, 50) {
             world.oracle.counts.events[1] += 1;
             self.lost.insert(cluster, (node, newcomer));
-            // The others are declared lost while they live on.
-            return if chance(world, 60) {
-                world.destroy(node)
-            };
+            match world.rng.random_range(0..3) {
+                // The node is declared lost while it lives on.
+                0 => {}
+                1 if world.roll_back(node) => {}
+                _ => world.destroy(node),
+            }
+            world.judge_of_mut(node).facts.lost = Some(node);
+            return;
         }
         world.oracle.counts.events[0] += 1;
         let leaves = Edit { incarnation: incarnation(node), duty: Some(Duty::Leave), ..Edit::default() };
         let edits = chance(world, 70).then_some(leaves).into_iter().collect();
-        world.propose(cluster, Order { edits, newcomers: vec![member(newcomer)], ..Order::default() });
+        propose(world, cluster, Order { edits, newcomers: vec![member(newcomer)], ..Order::default() });
     }
 
     /// Orders what each cluster still lacks. This goes on when the faults have ended.
@@ -157,11 +162,11 @@ impl Operator {
                 continue;
             }
             *look_at = world.now.plus(AGAIN_MS);
-            let layout = world.clusters[cluster].layout.clone();
-            for node in world.members(cluster).into_iter().filter(|_| layout.version == 1) {
+            let layout = world.layout(cluster).clone();
+            for node in world.members_of(cluster).into_iter().filter(|_| layout.version == 1) {
                 world.operate(node, AdminRequest::Bootstrap(layout.clone()));
             }
-            let lost = self.lost.get(&cluster).filter(|(lost, _)| world.members(cluster).contains(lost));
+            let lost = self.lost.get(&cluster).filter(|(lost, _)| world.members_of(cluster).contains(lost));
             let replacement = lost.map(|&(lost, heir)| Order {
                 lost: vec![incarnation(lost)],
                 newcomers: vec![Member { incarnation: incarnation(heir), ..member(lost) }],
@@ -169,24 +174,46 @@ impl Operator {
                 ..Order::default()
             });
             if let Some(order) = replacement.or_else(|| order_for(world, cluster)) {
-                world.propose(cluster, order);
+                propose(world, cluster, order);
             }
-            let spent = world.present(cluster).into_iter().filter(|node| world.hosts[*node].machine.is_spent);
-            spent.collect::<Vec<_>>().into_iter().for_each(|node| world.destroy(node));
+            world.switch_off_spent();
         }
     }
 }
 
 fn add_region(world: &mut World, name: &'static str) {
     let (size, skew_ms) = (*SIZES.choose(&mut world.rng).expect("there are sizes"), world.rng.random_range(0..3) * 200);
-    world.add_cluster(name, size, skew_ms);
+    let conflicts = if world.rng.random_ratio(1, 6) { Conflicts::LastWriteWins } else { Conflicts::default() };
+    let sloppy = world.rng.random();
+    start_region(world, Region { name, skew_ms, conflicts }, size, sloppy);
+}
+
+/// Starts an empty cluster of `nodes`, with `copies` of each key. The address of its region then leads to it.
+pub fn start_region(world: &mut World, region: Region, (nodes, copies): (u32, u32), sloppy: bool) -> usize {
+    let config = ClusterConfig {
+        replicas: nodes,
+        replication_factor: copies,
+        read_quorum: copies / 2 + 1,
+        write_quorum: copies / 2 + 1,
+        partitions: PARTITIONS,
+        sloppy,
+        ..ClusterConfig::default()
+    };
+    world.wan.addresses.insert(region.name, world.clusters.len());
+    world.add_cluster(config, region)
+}
+
+/// Asks any member for a change. It may fail unnoticed.
+fn propose(world: &mut World, cluster: usize, order: Order) {
+    let node = world.any_member(cluster);
+    world.propose(node, order);
 }
 
 /// Nobody counts on this cluster any more.
 pub fn give_up(world: &mut World, cluster: usize, is_destroyed: bool) {
     world.oracle.counts.events[3] += 1;
     world.clusters[cluster].is_wanted = false;
-    world.present(cluster).into_iter().filter(|_| is_destroyed).for_each(|node| world.destroy(node));
+    world.present_in(cluster).into_iter().filter(|_| is_destroyed).for_each(|node| world.destroy(node));
 }
 
 /// What makes a cluster name just the wanted regions, unless it does.
@@ -197,71 +224,56 @@ pub fn order_for(world: &World, cluster: usize) -> Option<Order> {
 
 /// The same for any other clusters.
 pub fn order_to_share(world: &World, cluster: usize, others: &[usize]) -> Option<Order> {
-    let (Cluster { name, layout, .. }, others) =
-        (&world.clusters[cluster], || others.iter().map(|it| &world.clusters[*it]));
+    let (name, layout) = (world.clusters[cluster].region.name, world.layout(cluster));
     let accepted = layout.regions.others.values().filter_map(|region| region.identity);
-    let regions_gone: Vec<_> =
-        accepted.map(|it| it.cluster).filter(|id| others().all(|other| other.layout.cluster_id != *id)).collect();
-    let names: std::collections::BTreeSet<String> = others().map(|other| other.name.to_owned()).collect();
+    let regions_gone: Vec<_> = accepted
+        .map(|it| it.cluster)
+        .filter(|id| others.iter().all(|other| world.layout(*other).cluster_id != *id))
+        .collect();
+    let names: std::collections::BTreeSet<String> =
+        others.iter().map(|other| world.clusters[*other].region.name.to_owned()).collect();
     let stages: BTreeMap<String, Stage> =
-        layout.regions.buckets.get(SHARED).map(|it| it.stages.clone()).unwrap_or_default();
+        layout.regions.buckets.get(BUCKET).map(|it| it.stages.clone()).unwrap_or_default();
     if regions_gone.is_empty() && stages.keys().eq(&names) {
         // The only node that knew of a chosen layout may be gone. The next change finishes that one first.
-        let has_it =
-            |node: &usize| world.node(*node).and_then(Node::layout).is_some_and(|it| it.version == layout.version);
-        let is_forgotten = !world.present(cluster).iter().any(has_it);
+        let has_it = |node: &usize| world.layout_version(*node) == Some(layout.version);
+        let is_forgotten = !world.present_in(cluster).iter().any(has_it);
         return is_forgotten.then(|| Order { move_rate: Some(MOVE_RATE_DEFAULT + world.now.0), ..Order::default() });
     }
     let regions = Declaration {
-        name: (*name).to_owned(),
+        name: name.to_owned(),
         addresses: names.iter().map(|name| (name.clone(), format!("{name}:7400"))).collect(),
-        buckets: (!names.is_empty()).then(|| (SHARED.to_owned(), names)).into_iter().collect(),
+        buckets: (!names.is_empty()).then(|| (BUCKET.to_owned(), names)).into_iter().collect(),
     };
     Some(Order { regions_gone, regions: Some(regions), ..Order::default() })
 }
 
-pub fn back_up(world: &mut World, cluster: usize) -> Backup {
-    world.note(|| format!("cluster {cluster} is backed up"));
-    let copy_of = |node: usize| {
-        let machine = &world.hosts[node].machine;
-        let mut disk = machine.disk.clone();
-        disk.crash(0);
-        (node, disk, machine.boot)
-    };
-    let disks = world.members(cluster).into_iter().map(copy_of).collect();
-    world.clusters.push(Cluster { is_wanted: false, ..world.clusters[cluster].clone() });
-    world.oracle.linked(world.clusters.len() - 1, &[cluster]);
-    Backup { copy: world.clusters.len() - 1, disks }
+/// Copies the disks of all members, unless one of them has no layout yet.
+pub fn back_up(world: &mut World, cluster: usize) -> Option<Backup> {
+    let members = world.members_of(cluster);
+    if members.iter().any(|node| world.judge_of(*node).facts.version_on_disk(*node) == 0) {
+        return None;
+    }
+    let snapshots = members.into_iter().map(|node| world.take_snapshot(node)).collect();
+    Some(Backup { copy: world.add_copy_of(cluster), snapshots })
 }
 
 /// Starts a cluster from a backup, unless that is refused.
-pub fn restore(world: &mut World, Backup { copy, disks }: Backup) -> Option<usize> {
-    let version = |disk: &Disk| Some(Layout::decode(disk.durable(Space::Meta, b"layout")?.clone()).ok()?.version);
-    let describe = |(place, (of, disk, _)): (usize, &(usize, Disk, u32))| {
-        let marks = [MARK, b"restore_floor"].map(|place| read_mark(disk.durable(Space::Meta, place)?));
-        let ([mark, restore_floor], member) = (marks.map(Option::unwrap_or_default), member(world.hosts.len() + place));
-        Some(Restored {
-            member,
-            from: Some(incarnation(*of)),
-            hold: 0,
-            layout_version: version(disk)?,
-            mark,
-            restore_floor,
-        })
+pub fn restore(world: &mut World, Backup { copy, snapshots }: Backup) -> Option<usize> {
+    let layout = world.layout(copy).clone();
+    let newest = world.count() + snapshots.iter().position(|snapshot| snapshot.layout.version == layout.version)?;
+    let nodes: Vec<Restored> = snapshots.into_iter().map(|snapshot| world.start_from(copy, snapshot)).collect();
+    let Ok(restored) = layout.restored(&nodes, true) else {
+        world.present_in(copy).into_iter().for_each(|node| world.destroy(node));
+        return None;
     };
-    let nodes: Vec<Restored> = disks.iter().enumerate().map(describe).collect::<Option<_>>()?;
-    let (first, layout) = (world.hosts.len(), &world.clusters[copy].layout);
-    let newest = first + nodes.iter().position(|node| node.layout_version == layout.version)?;
-    world.clusters[copy].layout = layout.restored(&nodes, true).ok()?;
-    for (of, disk, boot) in disks {
-        world.add_host(copy, Machine { disk, boot, restored_from: Some(of), ..Machine::default() });
-    }
-    super::faults::recover(world);
+    let judge = &mut world.clusters[copy].judge;
+    judge.restores(restored.version, judge.promises());
+    world.recover();
     world.oracle.counts.events[4] += 1;
-    world.operate(newest, AdminRequest::Restore { nodes, accepts_loss: true });
+    world.restore(newest, nodes, true);
     // A restore that is interrupted must be repeated, which the other modes cover.
-    let has_ended =
-        |world: &World| world.present(copy).into_iter().all(|node| world.node(node).is_some_and(Node::is_serving));
+    let has_ended = |world: &World| world.present_in(copy).into_iter().all(|node| world.is_serving(node));
     let until = world.now.plus(ACT_MS);
     while !has_ended(world) && world.now < until && world.advance() {}
     Some(copy)

@@ -84,7 +84,9 @@ impl Upkeep {
             Ok(())
         })?;
         // Order: before any member asks, because a key that is not pending counts as delivered.
-        self.sync_after_loss(partners, store, shared);
+        if !planted(Bug::LostBacklogNoticedLate) {
+            self.sync_after_loss(partners, store, shared);
+        }
         Ok(())
     }
 

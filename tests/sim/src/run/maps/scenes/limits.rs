@@ -55,14 +55,15 @@ pub fn copies_of_different_ages_are_restored(stage: &mut Stage) {
     let (copies, counted) = ([old, stage.world.take_snapshot(1), stage.world.take_snapshot(2)], stage.contents(1));
     let layout = copies[1].layout.clone();
     (0..3).for_each(|node| stage.world.destroy(node));
-    let mut nodes = Vec::from(copies.map(|copy| stage.world.start_from(copy)));
+    let mut nodes = Vec::from(copies.map(|copy| stage.world.start_from(0, copy)));
     if layout.restored(&nodes, true).is_err() {
         // This follows the advice of the refusal.
         stage.world.destroy(3);
         (nodes[0].from, nodes[0].member) = (None, crate::world::member(stage.world.add_machine()));
     }
     let version = layout.restored(&nodes, true).expect("the advice helps").version;
-    stage.world.judge.restores(version, stage.world.judge.promises());
+    let promises = stage.world.judge().promises();
+    stage.world.judge_mut().restores(version, promises);
     stage.world.restore(4, nodes, true);
     stage.wait(2_000);
     stage.expect(Invariant::CountedOnce, stage.contents(4) == counted, "the count is as before");

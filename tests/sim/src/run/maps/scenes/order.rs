@@ -16,8 +16,7 @@ pub fn a_first_attempt_follows_a_cut_and_restarts(stage: &mut Stage) {
     late.iter().for_each(|put| drop(stage.retry(1, put)));
     later.iter().for_each(|put| stage.write(1, put));
     for node in [1, 2] {
-        stage.world.crash(node);
-        stage.world.start(node);
+        stage.world.restart(node);
     }
     stage.heal();
     late.iter().for_each(|put| stage.write(0, put));
@@ -106,7 +105,7 @@ pub fn two_updates_put_the_same_fields(stage: &mut Stage) {
 }
 
 pub fn one_side_of_a_cut_puts_very_often(stage: &mut Stage) {
-    stage.world.judge.values = None;
+    stage.world.judge_mut().values = None;
     cut_off(stage, 0);
     for _ in 0..300 {
         let put = stage.put();

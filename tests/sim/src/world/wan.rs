@@ -12,10 +12,9 @@ use driftkv_wire::regions::{call_from_wire, call_to_wire, reply_from_wire, reply
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
-use super::chance;
-use super::world::{Due, World};
+use super::network::Cut;
+use super::{Due, World};
 use crate::trace;
-use crate::world::network::Cut;
 
 /// The longest time after which a call arrives again.
 const LATE_MS: u64 = 2_500;
@@ -29,8 +28,9 @@ pub struct Wan {
     pub cuts: BTreeMap<(usize, usize), Cut>,
     /// The nodes that neither reach other regions nor are reached by them.
     pub blind: BTreeSet<usize>,
-    /// Tests for the calls of a cluster that a script holds up, and those calls.
+    /// Tests for the calls of a cluster that a script holds up.
     pub holds: Vec<Selection>,
+    /// The calls that were held up.
     pub held: Vec<Held>,
     /// The speed of a slow link, on which calls take time to cross and are lost if their stream ends meanwhile.
     pub bytes_a_ms: Option<u64>,
@@ -43,6 +43,15 @@ pub struct Wan {
     pub slow_bytes: u64,
     /// Until when each stream of a slow link is busy with earlier calls.
     busy_until: BTreeMap<u64, Time>,
+}
+
+impl Wan {
+    /// Ends all cuts, and holds up no further call.
+    pub(super) fn heal(&mut self) {
+        self.cuts.clear();
+        self.blind.clear();
+        self.holds.clear();
+    }
 }
 
 /// A call with its node and its gateway.
@@ -97,13 +106,16 @@ impl World {
         if !matches!(call.request, RegionRequest::Greet(_)) {
             self.note(|| format!("n{from} => n{} {} {}", stream.gateway, call.op & 0xffff, request(&call.request)));
         }
-        let cluster = self.hosts[from].cluster;
+        let cluster = self.cluster_of(from);
         if self.wan.holds.iter().any(|(of, is_held)| *of == cluster && is_held(&call.request)) {
             return self.wan.held.push((from, stream.gateway, call));
         }
-        if !self.tuning.is_scripted && !matches!(call.request, RegionRequest::Greet(_)) && chance(self, 15) {
+        if !self.tuning.is_scripted
+            && !matches!(call.request, RegionRequest::Greet(_))
+            && self.rng.random_ratio(15, 100)
+        {
             let (to, delay) = (self.any_gateway(&region), self.rng.random_range(1..LATE_MS));
-            let to = to.filter(|_| chance(self, 50)).unwrap_or(stream.gateway);
+            let to = to.filter(|_| self.rng.random_ratio(50, 100)).unwrap_or(stream.gateway);
             self.deliver_late((from, to, call.clone()), delay);
         }
         let delay = self.wan_delay() + self.transit_ms(stream.id, &call.request);
@@ -136,36 +148,34 @@ impl World {
     }
 
     fn any_gateway(&mut self, region: &str) -> Option<usize> {
-        let mut nodes = self.present(*self.wan.addresses.get(region)?);
-        nodes.retain(|node| self.node(*node).is_some() && !self.wan.blind.contains(node));
+        let mut nodes = self.present_in(*self.wan.addresses.get(region)?);
+        nodes.retain(|node| self.is_up(*node) && !self.wan.blind.contains(node));
         nodes.choose(&mut self.rng).copied()
     }
 
     fn wan_delay(&mut self) -> u64 {
         let jitter_ms = if self.tuning.is_scripted {
             1
-        } else if chance(self, 5) {
+        } else if self.rng.random_ratio(5, 100) {
             200
         } else {
             8
         };
-        self.tuning.delay_ms + self.rng.random_range(0..jitter_ms)
+        self.region_tuning().delay_ms + self.rng.random_range(0..jitter_ms)
     }
 
     fn cut_between(&self, from: usize, to: usize) -> Option<Cut> {
         let is_blind = self.wan.blind.contains(&from) || self.wan.blind.contains(&to);
-        self.wan
-            .cuts
-            .get(&(self.hosts[from].cluster, self.hosts[to].cluster))
-            .copied()
-            .or(is_blind.then_some(Cut::Broken))
+        self.wan.cuts.get(&(self.cluster_of(from), self.cluster_of(to))).copied().or(is_blind.then_some(Cut::Broken))
     }
 
     fn is_broken(&self, a: usize, b: usize) -> bool {
-        [self.cut_between(a, b), self.cut_between(b, a)].contains(&Some(Cut::Broken))
+        !self.is_up(a)
+            || !self.is_up(b)
+            || [self.cut_between(a, b), self.cut_between(b, a)].contains(&Some(Cut::Broken))
     }
 
-    /// Ends the streams that a cut has broken, and those for whose node and gateway `ends` holds.
+    /// Ends the streams that a cut or the end of a node has broken, and those for whose node and gateway `ends` holds.
     pub fn break_streams(&mut self, ends: impl Fn(usize, usize) -> bool) {
         for ((node, region), stream) in std::mem::take(&mut self.wan.streams) {
             if ends(node, stream.gateway) || self.is_broken(node, stream.gateway) {
@@ -174,6 +184,13 @@ impl World {
                 self.wan.streams.insert((node, region), stream);
             }
         }
+    }
+
+    /// Cuts two clusters apart.
+    pub fn cut_regions(&mut self, a: usize, b: usize, cut: Cut) {
+        self.note(|| format!("clusters {a} and {b} are cut apart, {cut:?}"));
+        self.wan.cuts.extend([((a, b), cut), ((b, a), cut)]);
+        self.break_streams(|_, _| false);
     }
 
     fn report_down(&mut self, node: usize, region: String, why: &str) {
@@ -199,7 +216,7 @@ impl World {
                 if stream == 0 {
                     self.note(|| format!("late: n{from} => n{to} {}", request(&call.request)));
                 }
-                let caller = self.clusters[self.hosts[from].cluster].name.to_owned();
+                let caller = self.clusters[self.cluster_of(from)].region.name.to_owned();
                 self.input(to, Input::Region(Box::new(RegionInput::Call { token: stream, caller, call })));
             }
             Crossing::Reply { from, stream, reply } => {

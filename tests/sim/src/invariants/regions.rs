@@ -1,4 +1,5 @@
 //! Judges what the disks and the clients of all regions see. It knows nothing of backlogs, grants or tokens.
+//! The rules within one region are left to the judge of its cluster.
 //!
 //! Each increment of a counter has a power of four of its own, so a count says how often it has each one.
 //! A write is *sure* if it was acknowledged in a cluster that is still wanted at the end.
@@ -6,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use driftkv_core::causality::{Dot, Kind, Part, Payload, State};
+use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{self, Failure, Put, Reply};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::Layout;
@@ -13,14 +15,27 @@ use driftkv_core::map::{self, Change, Content, Edit, Entry, Update};
 use driftkv_core::message::RegionRequest;
 use driftkv_core::redis;
 use driftkv_core::store::Space;
+use driftkv_core::time::Time;
 
-use super::clients::{COUNTED, HITS, RETRIED, local_key};
-use crate::facts::{hides, state_of};
+use super::{deleted_values_stay_away, one_dot_one_value, unseen_siblings_stay};
+use crate::facts::{Facts, hides, state_of};
 use crate::invariants::redis::model::number;
 use crate::invariants::{Breach, Invariant};
 use crate::trace;
 use crate::world::disk::Write;
-use crate::world::incarnation;
+use crate::world::{MACHINES_MAX, incarnation};
+
+/// The counter whose increments are sent once, and which may be removed.
+pub const COUNTED: &str = "c";
+/// The counter whose increments are retried.
+pub const RETRIED: &str = "r";
+/// The Redis key that only counts.
+pub const HITS: &str = "hits";
+
+/// A key of the bucket that no region shares.
+pub fn local_key() -> Key {
+    Key::new("local", "local")
+}
 
 /// How often the interesting things have happened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,8 +71,8 @@ impl std::fmt::Display for RegionCounts {
     }
 }
 
-/// A member that has made a commit.
-pub struct Site<'a> {
+/// A node that has made a commit.
+pub(crate) struct Site<'a> {
     pub node: usize,
     pub cluster: usize,
     pub layout: &'a Layout,
@@ -65,6 +80,10 @@ pub struct Site<'a> {
     pub sharers: Vec<usize>,
     /// The slowest clock of these.
     pub wall_ms: u64,
+    /// The fastest clock of all regions.
+    pub fastest: Time,
+    /// Whether reaping has asked its disk. A former member or a disk that was rolled back may hold anything.
+    pub was_asked: bool,
 }
 
 #[derive(Debug)]
@@ -77,13 +96,21 @@ struct Sent {
     acknowledged: Vec<usize>,
     /// The first state on a disk that has shown it.
     minted: Option<State>,
+    /// The first event that it has written.
+    first: Option<Dot>,
 }
 
 /// Everything that is known of a run.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Oracle {
+    /// All violations so far.
     pub breaches: Vec<Breach>,
+    /// How often the interesting things have happened.
     pub counts: RegionCounts,
+    /// The write events of the shared plain keys in all regions, from the first commit on.
+    plain: Option<Facts>,
+    /// The newest layout on the disks of each cluster.
+    versions: BTreeMap<usize, u64>,
     only: Option<Invariant>,
     writes: BTreeMap<RequestId, Sent>,
     /// For each token of a write, its request and its cluster.
@@ -97,15 +124,25 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    pub fn new(only: Option<Invariant>) -> Oracle {
+    pub(crate) fn new(only: Option<Invariant>) -> Oracle {
         Oracle { only, ..Oracle::default() }
     }
 
-    pub fn breach(&mut self, invariant: Invariant, what: String) {
+    pub(crate) fn breach(&mut self, invariant: Invariant, what: String) {
         self.breaches.extend(self.only.is_none_or(|only| only == invariant).then_some(Breach { invariant, what }));
     }
 
-    pub fn asked(&mut self, token: u64, cluster: usize, put: &Put, adds: Option<(&'static str, i64)>) {
+    pub(crate) fn note_damage(&mut self) {
+        self.counts.events[2] += 1;
+    }
+
+    /// Notes that a layout is on a disk of `cluster`. Returns whether all before it were older.
+    pub(crate) fn is_newest(&mut self, cluster: usize, version: u64) -> bool {
+        let newest = self.versions.entry(cluster).or_default();
+        std::mem::replace(newest, version.max(*newest)) < version
+    }
+
+    pub(crate) fn asked(&mut self, token: u64, cluster: usize, put: &Put, adds: Option<(&'static str, i64)>) {
         self.asked.insert(token, (put.request, cluster));
         let removal = Update::Changes(vec![Change { name: COUNTED.into(), edit: Edit::Remove }]);
         let removes_counter = put.write == effect::Write::update(&removal);
@@ -115,10 +152,15 @@ impl Oracle {
             removes_counter,
             acknowledged: Vec::new(),
             minted: None,
+            first: None,
         });
     }
 
-    pub fn replied(&mut self, token: u64, outcome: &Result<Reply, Failure>) {
+    /// A client receives an answer from the cluster with these facts.
+    pub(crate) fn replied(&mut self, token: u64, outcome: &Result<Reply, Failure>, facts: &Facts) {
+        if let Some((invariant, what)) = outcome.as_ref().ok().and_then(|reply| self.check_reply(token, reply, facts)) {
+            self.breach(invariant, format!("client {token} {what}"));
+        }
         if let Some((request, cluster)) = self.asked.remove(&token).filter(|_| outcome.is_ok()) {
             self.counts.writes[0] += 1;
             self.writes.entry(request).and_modify(|sent| sent.acknowledged.push(cluster));
@@ -128,8 +170,29 @@ impl Oracle {
         }
     }
 
+    fn check_reply(&self, token: u64, reply: &Reply, facts: &Facts) -> Option<(Invariant, &'static str)> {
+        match (reply, facts.put_of(token)) {
+            (Reply::Get { siblings, .. }, _) => {
+                let timed = siblings.iter().filter(|payload| matches!(payload.kind, Kind::Timed(_)));
+                (timed.count() > 1).then_some((Invariant::LastWriteWins, "sees two values with a time"))
+            }
+            (Reply::Redis { achieved, .. }, None) => {
+                (achieved.primaries == 0).then_some((Invariant::OwnersAnswer, "has read no owner"))
+            }
+            (_, put) => {
+                let (put, sent) = (put?, self.writes.get(&put?.request)?);
+                // The first attempt of a retried increment may be in another region.
+                let dot = sent.first.filter(|_| sent.adds.is_none_or(|(name, _)| name != RETRIED))?;
+                let holders = (0..MACHINES_MAX).filter(|it| facts.has_on_disk(*it, &put.key, dot.actor, dot.counter));
+                let w = if put.w == 0 { facts.config.write_quorum } else { put.w };
+                (holders.count() < w as usize)
+                    .then_some((Invariant::RepliesAreDurable, "has written fewer than W disks"))
+            }
+        }
+    }
+
     /// A client has heard that `cluster` has its write too.
-    pub fn delivered(&mut self, request: RequestId, cluster: usize) {
+    pub(crate) fn delivered(&mut self, request: RequestId, cluster: usize) {
         self.counts.writes[1] += 1;
         let Some(sent) = self.writes.get_mut(&request) else { return };
         let own = sent.acknowledged.first().copied().unwrap_or(cluster);
@@ -147,7 +210,7 @@ impl Oracle {
         }
     }
 
-    pub fn crosses(&mut self, node: usize, request: &RegionRequest) {
+    pub(crate) fn crosses(&mut self, node: usize, request: &RegionRequest) {
         let is_local = |position: u64| position == (local_key().position() >> 64) as u64;
         let leaks = match request {
             RegionRequest::Offer(records) => records.iter().any(|record| is_local(record.position)),
@@ -165,16 +228,20 @@ impl Oracle {
     }
 
     /// `cluster` now stands for what these others have reaped.
-    pub fn linked(&mut self, cluster: usize, partners: &[usize]) {
+    pub(crate) fn linked(&mut self, cluster: usize, partners: &[usize]) {
         let theirs = self.buried.iter().filter(|((of, key), _)| partners.contains(of) && *key != local_key());
         for (key, state) in theirs.map(|((_, key), state)| (key.clone(), state.clone())).collect::<Vec<_>>() {
             self.buried.entry((cluster, key)).or_default().merge(&state);
         }
     }
 
-    pub fn wrote(&mut self, site: &Site, writes: &[Write]) {
+    pub(crate) fn wrote(&mut self, site: &Site, writes: &[Write]) {
         for write in writes {
             let new = state_of(write.space, &write.key, write.new.as_ref());
+            new.iter().for_each(|(key, new)| self.note_events(site, key, new, write.space));
+            if !site.was_asked {
+                continue;
+            }
             if let Some((key, new)) = &new {
                 self.check_stored(site, key, new);
             }
@@ -185,6 +252,44 @@ impl Oracle {
                 self.note_drop(site, &key, &old, &new.map(|(_, new)| new).unwrap_or_default());
             }
         }
+    }
+
+    fn note_events(&mut self, site: &Site, key: &Key, state: &State, space: Space) {
+        for (dot, payload) in state.dots() {
+            let Some(sent) = self.writes.get_mut(&payload.request).filter(|sent| sent.first.is_none()) else {
+                continue;
+            };
+            sent.first = Some(dot);
+            if key.is_redis() && space == Space::Hints {
+                self.breach(Invariant::OwnersAnswer, format!("n{} runs a transaction as a fallback", site.node));
+            }
+        }
+        if !key.has_items() && *key != local_key() {
+            let plain = self.plain.get_or_insert_with(|| Facts::new(site.layout.clone(), ClusterConfig::default()));
+            let broken = one_dot_one_value::check(key, state, plain);
+            plain.clocks[site.node] = site.fastest;
+            plain.note_state(key, state);
+            broken.into_iter().for_each(|what| self.breach(Invariant::OneDotOneValue, what));
+        }
+    }
+
+    /// Judges all that any disk has covered of a plain key. `facts` has the puts of all regions.
+    pub(crate) fn check_siblings(&mut self, key: &Key, facts: &Facts) {
+        let all = self.ever_seen(key);
+        let Some(plain) = &mut self.plain else { return };
+        plain.inherit_puts(facts);
+        let (unseen, (back, _)) =
+            (unseen_siblings_stay::check(key, &all, plain), deleted_values_stay_away::check(key, &all, plain));
+        unseen.into_iter().for_each(|what| self.breach(Invariant::UnseenSiblingsStay, what));
+        back.into_iter().for_each(|what| self.breach(Invariant::DeletedValuesStayAway, what));
+    }
+
+    fn ever_seen(&self, key: &Key) -> State {
+        let mut all = State::default();
+        for (_, state) in self.seen.iter().filter(|((_, of), _)| of == key) {
+            all.merge(state);
+        }
+        all
     }
 
     fn check_stored(&mut self, site: &Site, key: &Key, state: &State) {
@@ -226,7 +331,7 @@ impl Oracle {
         }
     }
 
-    pub fn synced(&mut self, cluster: usize, durable: &[Write]) {
+    pub(crate) fn synced(&mut self, cluster: usize, durable: &[Write]) {
         for (key, state) in durable.iter().filter_map(|write| state_of(write.space, &write.key, write.new.as_ref())) {
             for (dot, payload) in state.dots() {
                 if let Some(sent) = self.writes.get_mut(&payload.request) {
@@ -249,11 +354,8 @@ impl Oracle {
     }
 
     /// Judges the state on which the `wanted` clusters have agreed.
-    pub fn ended(&mut self, key: &Key, last: &State, wanted: &[usize], wall_ms: u64) {
-        let mut all = State::default();
-        for (_, state) in self.seen.iter().filter(|((_, of), _)| of == key) {
-            all.merge(state);
-        }
+    pub(crate) fn ended(&mut self, key: &Key, last: &State, wanted: &[usize], wall_ms: u64) {
+        let all = self.ever_seen(key);
         let is_sure = |sent: &Sent| sent.acknowledged.iter().any(|cluster| wanted.contains(cluster));
         let mut broken = Vec::new();
         for (request, sent) in self.writes.iter().filter(|(_, sent)| sent.key == *key) {

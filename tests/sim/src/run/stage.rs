@@ -1,14 +1,19 @@
-//! The means of a script: real nodes, a network without chance, and requests that are sent one by one. The oracle
-//! watches as in a random run, and the run ends in the same way.
+//! The means of a script: real nodes, a network without chance, and requests that are sent one by one. The judges
+//! watch as in a random run, and the run ends in the same way.
+
+use std::collections::BTreeSet;
 
 use driftkv_core::causality::State;
 use driftkv_core::config::{ClusterConfig, Mode};
-use driftkv_core::effect::{Failure, Get, Put, ReadMode, Reply, Request, Write};
+use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply, Request, Write};
 use driftkv_core::id::Key;
+use driftkv_core::layout::Order;
 use driftkv_core::map::{self, Change, Content, Edit, Update};
 
-use super::clients::{Wish, Writer};
-use super::{begin, come_to_rest, end};
+use super::churn::Churn;
+use super::maps::clients::{Wish, Writer};
+use super::maps::come_to_rest;
+use super::{begin, converge, end, regions, stale_copies};
 use crate::invariants::Invariant;
 use crate::run::shape::Shape;
 use crate::run::{Options, Outcome};
@@ -20,9 +25,11 @@ pub const REAP_AFTER_MS: u64 = 3_000;
 /// How long the values live whose requests do not say.
 pub const TTL_MS: u64 = 500;
 /// How long a script waits for a condition.
-const PATIENCE_MS: u64 = 30_000;
+pub const PATIENCE_MS: u64 = 20_000;
+/// How long it waits before it repeats an order.
+pub const AGAIN_MS: u64 = 100;
 
-/// The cluster of a script.
+/// The clusters of a script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Set {
     /// Three nodes, which all own every key.
@@ -37,28 +44,57 @@ pub enum Set {
     Usual,
     /// Three nodes with a leader.
     Led,
+    /// Three owners and a fallback. They have only the plain key, keep its siblings, and reap at once.
+    PlainFour,
+    /// Five nodes with only the plain key. They have strict quorums and no space for hints, and never reap.
+    PlainFive,
+    /// Linked regions, each with so many nodes and so many copies of each key.
+    Regions(&'static [(u32, u32)]),
 }
 
-/// A cluster with one map and one plain key. In the scripts for Redis keys, one of these takes the place of the map.
+/// A world with one map and one plain key. A Redis key or the plain key takes the place of the map in their scripts.
 pub struct Stage {
     pub world: World,
     pub map: Key,
     pub plain: Key,
+    /// Makes the writes in the scripts for regions.
+    pub shared: regions::Writer,
     shape: Shape,
     writer: Writer,
     token: u64,
 }
 
 impl Stage {
-    /// A cluster that serves.
+    /// Clusters that serve.
     pub fn new(set: Set, serves_redis: bool, options: Options) -> Stage {
-        let replicas = if set == Set::Four { 4 } else { 3 };
+        let (shape, plain) = (Stage::shape(set, serves_redis), Key::new(BUCKET, "k0"));
+        let map = match set {
+            Set::PlainFour | Set::PlainFive => plain.clone(),
+            _ if serves_redis => Key::redis(BUCKET.as_bytes(), "k0"),
+            _ => Key::map(BUCKET, "k0"),
+        };
+        let (world, (writer, shared)) = (begin(0, shape, options), Default::default());
+        let mut stage = Stage { world, map, plain, shared, shape, writer, token: 0 };
+        if let Set::Regions(sizes) = set {
+            stage.start_regions(sizes);
+        }
+        stage.wait(300);
+        stage
+    }
+
+    fn shape(set: Set, serves_redis: bool) -> Shape {
+        let replicas = match set {
+            Set::Four | Set::PlainFour => 4,
+            Set::PlainFive => 5,
+            _ => 3,
+        };
         let mut config = ClusterConfig { replicas, partitions: PARTITIONS, sloppy: true, ..ClusterConfig::default() };
         match set {
             Set::Hintless => config.limits.hint_bytes_max = 1,
             Set::Limited => config.limits.names_max = 2,
             Set::Led => (config.mode, config.sloppy) = (Mode::Leader, false),
-            Set::Three | Set::Four | Set::Usual => {}
+            Set::PlainFive => (config.sloppy, config.limits.hint_bytes_max) = (false, 1),
+            Set::Three | Set::Four | Set::Usual | Set::PlainFour | Set::Regions(_) => {}
         }
         let maps = MapTuning {
             reap_after_ms: REAP_AFTER_MS,
@@ -67,18 +103,19 @@ impl Stage {
             ttl_ms: 0,
             cluster_ttl_ms: TTL_MS,
             write_quorum_min: 1,
-            is_scripted: true,
             serves_redis,
             is_calm: false,
         };
         let usual = Shape::with_maps(0);
-        let tuning = Tuning { sync_ms: 2, tree_interval_ms: 20, reaps: true, maps: Some(maps), ..usual.tuning };
-        let shape = Shape { config, tuning, keys: 1, is_leader_mode: set == Set::Led, ..usual };
-        let map = if serves_redis { Key::redis(BUCKET.as_bytes(), "k0") } else { Key::map(BUCKET, "k0") };
-        let (world, plain) = (begin(0, shape, options), Key::new(BUCKET, "k0"));
-        let mut stage = Stage { world, map, plain, shape, writer: Writer::default(), token: 0 };
-        stage.wait(300);
-        stage
+        let plain =
+            Tuning { sync_ms: 2, tree_interval_ms: 20, reaps: true, maps: None, is_scripted: true, ..usual.tuning };
+        let tuning = match set {
+            Set::PlainFour => plain,
+            Set::PlainFive => Tuning { reaps: false, ..plain },
+            Set::Regions(_) => Tuning { tree_interval_ms: 300, regions: Some(regions::SCRIPTED), ..plain },
+            _ => Tuning { maps: Some(maps), ..plain },
+        };
+        Shape { config, tuning, keys: 1, is_leader_mode: set == Set::Led, ..usual }
     }
 
     /// The owners of the map, and the node that is none.
@@ -100,7 +137,7 @@ impl Stage {
 
     /// An update of any names, with the usual quorums. The oracle cannot follow it, so the script must judge the map.
     pub fn edit(&mut self, edits: impl IntoIterator<Item = (usize, Edit)>) -> Put {
-        self.world.judge.values = None;
+        self.world.judge_mut().values = None;
         let changes = edits.into_iter().map(|(name, edit)| Change { name: format!("name{name:03}").into(), edit });
         Put { write: Write::update(&Update::Changes(changes.collect())), r: 0, w: 0, ..self.update(&[]) }
     }
@@ -120,6 +157,9 @@ impl Stage {
     /// Sends a write, and does not wait.
     pub fn post(&mut self, node: usize, put: &Put) {
         self.token += 1;
+        if self.shape.tuning.maps.is_none() && !put.is_retry {
+            self.world.announce(put, &BTreeSet::new());
+        }
         self.world.ask(node, self.token, Request::Put(put.clone()));
     }
 
@@ -139,6 +179,20 @@ impl Stage {
         let put = self.update(&[(0, wish)]);
         self.write(node, &put);
         put
+    }
+
+    /// Has `node` replace all values of the plain key with the usual quorums, which must succeed. Returns the put.
+    pub fn overwrite(&mut self, node: usize) -> Put {
+        let put = Put { r: 0, w: 0, ..self.put() }.with_intent(Intent::OverwriteAll);
+        self.write(node, &put);
+        put
+    }
+
+    /// Has `node` delete the plain key, and waits until no owner has a record of it.
+    pub fn delete_and_reap(&mut self, node: usize) {
+        let delete = Put { write: Write::value(None), r: 0, w: 0, ..self.put() }.with_intent(Intent::OverwriteAll);
+        self.write(node, &delete);
+        self.wait_until("the key is reaped", |stage| stage.world.stored(&stage.plain).iter().all(|it| it.1.is_empty()));
     }
 
     /// Reads all three owners.
@@ -174,17 +228,32 @@ impl Stage {
 
     /// Lets so many milliseconds pass.
     pub fn wait(&mut self, ms: u64) {
-        let until = self.world.now.plus(ms);
-        while self.world.now < until && self.world.advance() {}
+        self.world.pass(ms);
     }
 
     /// Lets time pass until a condition holds. A script whose condition never holds proves nothing, so it fails.
     pub fn wait_until(&mut self, what: &str, holds: impl Fn(&Stage) -> bool) {
         let until = self.world.now.plus(PATIENCE_MS);
-        while !holds(self) && self.world.now < until {
-            self.wait(1);
+        while !holds(self) && self.world.now < until && self.world.advance() {}
+        let invariant = if self.world.has_regions() { Invariant::RegionsConverge } else { Invariant::EveryRequestEnds };
+        self.expect(invariant, holds(self), what);
+    }
+
+    /// Gives the members of a cluster the `next` order, until there is none left.
+    pub fn order(&mut self, cluster: usize, next: impl Fn(&World) -> Option<Order>) {
+        for _ in 0..PATIENCE_MS / AGAIN_MS {
+            let (Some(order), node) = (next(&self.world), self.world.any_member(cluster)) else { return };
+            self.world.propose(node, order);
+            self.wait(AGAIN_MS);
         }
-        self.expect(Invariant::EveryRequestEnds, holds(self), what);
+        self.expect(Invariant::MovesEnd, false, &format!("cluster {cluster} takes an order"));
+    }
+
+    /// Crashes a node, and takes its last boot off its disk. It is replaced when the script has ended.
+    pub fn roll_back(&mut self, node: usize) {
+        let is_done = self.world.roll_back(node);
+        self.expect(Invariant::EveryRequestEnds, is_done, "all others remember the last boot");
+        self.world.judge_mut().facts.lost = Some(node);
     }
 
     /// Ends all cuts, and waits until the owners agree on the map and no hint is left.
@@ -209,15 +278,25 @@ impl Stage {
 
     /// Reports a violation unless what the script expects is true.
     pub fn expect(&mut self, invariant: Invariant, is_true: bool, what: &str) {
-        if !is_true {
-            self.world.judge.breach(invariant, format!("the script expects that {what}"));
+        if !is_true && self.world.is_sound() {
+            self.world.breach(invariant, format!("the script expects that {what}"));
         }
     }
 
-    /// Ends all faults, lets the cluster come to rest, and judges it.
+    /// Ends all faults, lets the clusters come to rest, and judges them.
     pub fn end(mut self) -> Outcome {
-        self.world.heal();
-        come_to_rest(&mut self.world, self.shape, World::switch_off_spent);
+        self.world.recover();
+        let mut churn = Churn::new(Shape { changes_members: true, ..self.shape });
+        if self.world.has_regions() {
+            self.rest();
+            regions::converge(&mut self.world, |_| {});
+        } else if let Some(node) = self.world.facts().set_back {
+            stale_copies::judge_without(&mut self.world, node, 1, |_| {});
+        } else if self.shape.tuning.maps.is_some() {
+            come_to_rest(&mut self.world, self.shape, |world| churn.repair(world));
+        } else {
+            converge::converge(&mut self.world, 1, |world| churn.repair(world));
+        }
         end(self.world)
     }
 }
