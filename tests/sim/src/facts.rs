@@ -16,10 +16,11 @@ use driftkv_core::layout::Layout;
 use driftkv_core::record::Record;
 use driftkv_core::store::Space;
 use driftkv_core::time::Time;
+use driftkv_core::tree::item_hash;
 
 use crate::world::clusters::context_in;
 use crate::world::disk::Write;
-use crate::world::{MACHINES_MAX, PARTITIONS, incarnation, index};
+use crate::world::{MACHINES_MAX, PARTITIONS, incarnation, index, is_node};
 
 /// A put that a client sent, once or several times.
 #[derive(Debug, Clone)]
@@ -107,8 +108,8 @@ pub struct Facts {
     boots: Vec<u32>,
     /// The puts whose values each node has ever shown in a synced record of data.
     shown: Vec<BTreeSet<(Key, RequestId)>>,
-    /// The storage key and state hash of each record that a node has ever had synced.
-    hashes: Vec<BTreeSet<(Bytes, u64)>>,
+    /// The item hash of each record that a node has ever had synced.
+    hashes: Vec<BTreeSet<u64>>,
 }
 
 impl Facts {
@@ -232,7 +233,7 @@ impl Facts {
         for (dot, payload) in state.dots() {
             self.mints.entry((key.clone(), dot)).or_insert_with(|| {
                 self.dots_of.entry(payload.request).or_default().insert(dot);
-                let boot = self.boots[index(dot.actor.incarnation)];
+                let boot = if is_node(dot.actor.incarnation) { self.boots[index(dot.actor.incarnation)] } else { 0 };
                 Mint {
                     payload: payload.clone(),
                     boot,
@@ -261,7 +262,7 @@ impl Facts {
             if write.space == Space::Data {
                 self.shown[node].extend(state.dots().map(|(_, payload)| (key.clone(), payload.request)));
             }
-            self.hashes[node].insert((key.storage_key(), state.hash()));
+            self.hashes[node].insert(item_hash(&key.storage_key(), state.hash()));
             self.held[node].insert(place, (key, state));
         }
     }
@@ -298,9 +299,14 @@ impl Facts {
         self.shown[node].contains(&(key.clone(), request))
     }
 
-    /// Whether the disk of `node` ever had a record with this storage key and hash.
-    pub fn had_hash(&self, node: usize, storage_key: &Bytes, hash: u64) -> bool {
-        self.hashes[node].contains(&(storage_key.clone(), hash))
+    /// Whether the disk of `node` ever had a record with this hash of its key and its state.
+    pub fn had_hash(&self, node: usize, item_hash: u64) -> bool {
+        self.hashes[node].contains(&item_hash)
+    }
+
+    /// Whether the writer of this event was reaped after it.
+    pub fn is_reaped(&self, key: &Key, dot: Dot) -> bool {
+        self.reaped.get(key).is_some_and(|reaped| reaped.knows(dot))
     }
 
     /// How many primaries, and how many other nodes, have ever had a dot of this put on disk.

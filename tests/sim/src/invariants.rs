@@ -4,23 +4,25 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_core::causality::{Context, State};
+use bytes::Bytes;
+use driftkv_core::causality::State;
 use driftkv_core::config::ClusterConfig;
-use driftkv_core::effect::{AdminReply, Event, Failure, Input, Put, Reply, Request};
+use driftkv_core::effect::{AdminReply, Event, Failure, Input, RegionEffect, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::Layout;
 use driftkv_core::message::{Envelope, Message};
 use driftkv_core::store::Space;
 
 use crate::facts::{Facts, layout_in, state_of};
-use crate::run::FORGED;
 use crate::world::buckets::Terms;
 use crate::world::disk::Write;
 
 mod acknowledged_writes_stay;
 pub mod backups_are_whole;
+mod contexts_stay_valid;
 mod copies_are_kept;
 mod copies_go_by_their_row;
+mod crossings_are_synced;
 pub mod damage_heals;
 mod deleted_values_stay_away;
 mod forwarded_once;
@@ -80,12 +82,12 @@ pub struct Judge {
     pub has_moves: bool,
     /// Whether keys are reaped at once. Retries may then run again, and values go without a delete.
     pub is_reaping: bool,
-    /// Whether states and contexts also come from other clusters.
-    pub has_regions: bool,
     /// What was reaped.
     pub reaps: nothing_is_revived::Reaps,
     /// What was damaged.
     pub damage: damage_heals::Damage,
+    contexts: contexts_stay_valid::Contexts,
+    crossings: crossings_are_synced::Crossings,
     grants: reaping_keeps_the_rules::Grants,
     forwards: forwarded_once::Forwards,
     layouts: layouts_are_agreed::Layouts,
@@ -106,7 +108,8 @@ impl Judge {
             redis: None,
             has_moves: false,
             is_reaping: false,
-            has_regions: false,
+            contexts: Default::default(),
+            crossings: Default::default(),
             reaps: Default::default(),
             damage: Default::default(),
             grants: Default::default(),
@@ -182,6 +185,9 @@ impl Judge {
         if !self.judges_puts {
             return;
         }
+        if let Request::Put(put) = request {
+            self.presented(node, token, &put.key, put.write.context());
+        }
         self.facts.ask(node, token, request);
         self.forwards.asked(node, request);
         self.reads.asked(token, request);
@@ -191,11 +197,24 @@ impl Judge {
         }
     }
 
+    /// A request has this context or bookmark.
+    pub fn presented(&mut self, node: usize, token: u64, key: &Key, context: &Bytes) {
+        self.contexts.presented(node, token, (key, context), &self.facts);
+    }
+
+    /// A call or an answer leaves `node` for another region.
+    pub fn sends_afar(&mut self, node: usize, effect: &RegionEffect) {
+        if let Some((invariant, what)) = self.crossings.sends(node, effect, &self.facts) {
+            self.breach(invariant, what);
+        }
+    }
+
     /// A node is about to step these inputs.
     pub fn steps(&mut self, node: usize, inputs: &[Input]) {
         if !self.judges_puts {
             return;
         }
+        self.crossings.steps(inputs);
         self.quorums.steps(node, inputs, &mut self.facts);
         self.retries.steps(node, inputs, &self.facts);
     }
@@ -239,14 +258,12 @@ impl Judge {
     }
 
     fn state_seen(&mut self, key: &Key, state: &State) {
-        // One update writes several dots, and reaping makes up further ones. The oracles judge those.
-        if key.has_items() {
-            return;
-        }
         let broken = one_dot_one_value::check(key, state, &self.facts);
         self.all(Invariant::OneDotOneValue, broken);
-        let broken = one_request_one_write::minted(key, state, &self.facts);
-        self.all(Invariant::OneRequestOneWrite, broken);
+        // One update of a map or a Redis key may write several dots.
+        if !key.has_items() {
+            self.all(Invariant::OneRequestOneWrite, one_request_one_write::minted(key, state, &self.facts));
+        }
         self.facts.note_state(key, state);
     }
 
@@ -366,20 +383,8 @@ impl Judge {
         self.all(Invariant::OneRequestOneWrite, broken);
         let broken = self.retries.replies(token, outcome, &self.facts);
         self.all(Invariant::RetriesAreRecognised, broken);
-        if let Err(Failure::BadContext(why)) = outcome.as_ref().map_err(Failure::cause)
-            && token < FORGED
-            && !self.may_be_foreign(token)
-        {
-            self.breach(Invariant::ContextsStayValid, format!("n{node} refuses a context: {why}"));
-        }
+        self.all(Invariant::ContextsStayValid, self.contexts.replies(node, token, outcome, &self.facts));
         self.note_outcome(token, outcome);
-    }
-
-    /// Whether a request may have the context or the bookmark of another region, which need not be linked.
-    fn may_be_foreign(&self, token: u64) -> bool {
-        let is_foreign =
-            |put: &Put| Context::from_token(put.write.context(), self.facts.layout.cluster_id, &put.key).is_err();
-        self.has_regions && self.facts.put_of(token).is_none_or(is_foreign)
     }
 
     fn note_outcome(&mut self, token: u64, outcome: &Result<Reply, Failure>) {

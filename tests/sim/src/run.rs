@@ -316,6 +316,8 @@ fn end(world: World) -> Outcome {
         counts.regions = RegionCounts { watches: world.watchers.counts[0], ..world.oracle.counts };
     }
     world.clusters.iter().for_each(|cluster| counts.add(counts_of(&cluster.judge)));
+    // All judges know all puts.
+    counts.puts = world.facts().sent.len();
     Outcome { breaches: world.breaches().cloned().collect(), trace: world.trace.lines(), counts }
 }
 
@@ -323,7 +325,6 @@ fn counts_of(judge: &Judge) -> Counts {
     let facts = &judge.facts;
     let left = facts.layout.former.iter().filter(|former| !former.is_lost).count();
     Counts {
-        puts: facts.sent.len(),
         acknowledged: facts.sent.values().filter(|sent| sent.is_acknowledged).count(),
         returned_by_retry: facts.returned_by_retry,
         layouts: judge.layouts_changed(),

@@ -440,6 +440,12 @@ pub enum Bug {
     RestoredIsNewcomer,
     /// A node notices a damaged backlog at its first tick, and not at its start (Regions).
     LostBacklogNoticedLate,
+    /// A state leaves for another region before it is synced (Regions).
+    CrossesBeforeSync,
+    /// A gateway calls a state stored that only one disk has (Regions).
+    MergeNeedsOneCopy,
+    /// The context of a linked region is refused (Regions).
+    ForeignContextRefused,
     /// The pauses of a key go on doubling after a round that all have granted (Reaping).
     PausesGrowAcrossRounds,
     /// `next_wake` omits the deadlines of operations.

@@ -10,6 +10,7 @@ use super::operation::Owner;
 use super::outbox::Release;
 use crate::base::flow::Flow;
 use crate::base::id::{ClusterId, Key, RegionId};
+use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::placement::layout::{Greeting, Regions};
 
@@ -104,7 +105,10 @@ impl Shared {
     /// Reads a client's token for `key` as one of this cluster, or else as one of another region of its bucket.
     pub(crate) fn read_token<T, E>(&self, key: &Key, read: impl Fn(ClusterId) -> Result<T, E>) -> Result<T, E> {
         read(self.cluster_id()).or_else(|error| {
-            let others = self.regions().map(|regions| regions.clusters_of(&key.bucket_name()));
+            let others = self
+                .regions()
+                .filter(|_| !planted(Bug::ForeignContextRefused))
+                .map(|regions| regions.clusters_of(&key.bucket_name()));
             others.into_iter().flatten().find_map(|cluster| read(cluster).ok()).ok_or(error)
         })
     }

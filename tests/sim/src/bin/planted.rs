@@ -17,7 +17,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const SEEDS: u64 = 5_000;
 
 /// The bugs, each with the invariant that catches it.
-const PLANTED: [(Bug, Invariant); 46] = [
+const PLANTED: [(Bug, Invariant); 36] = [
     (Bug::EffectBeforeSync, Invariant::NothingUnsyncedShows),
     (Bug::CoversUnseen, Invariant::AcknowledgedWritesStay),
     (Bug::LoneValue, Invariant::UnseenSiblingsStay),
@@ -52,6 +52,12 @@ const PLANTED: [(Bug, Invariant); 46] = [
     (Bug::VersionNamedEarly, Invariant::VotesAreOnDisk),
     (Bug::AnswersCountedTwice, Invariant::VotesAreOnDisk),
     (Bug::OldMembersIgnored, Invariant::EveryMemberReadsIt),
+    (Bug::RetryRefusedForCertain, Invariant::RefusalsAreTrue),
+    (Bug::UnknownWritersPileUp, Invariant::RecordsStaySmall),
+];
+
+/// The same under a leader.
+const LEADING: [(Bug, Invariant); 10] = [
     (Bug::LeaderSkipsWriteBack, Invariant::Linearizable),
     (Bug::OldLeaderObeyed, Invariant::Linearizable),
     (Bug::LeaderSkipsRewrite, Invariant::Linearizable),
@@ -61,13 +67,11 @@ const PLANTED: [(Bug, Invariant); 46] = [
     (Bug::LeaderRunsRetriesAgain, Invariant::Linearizable),
     (Bug::PutOutlivesItsTerm, Invariant::Linearizable),
     (Bug::LostMajorityIgnored, Invariant::AgesAreTrue),
-    (Bug::RetryRefusedForCertain, Invariant::RefusalsAreTrue),
     (Bug::EarlierLeaderForgotten, Invariant::RefusalsAreTrue),
-    (Bug::UnknownWritersPileUp, Invariant::RecordsStaySmall),
 ];
 
 /// The same for the bugs that show only while members change.
-const MOVING: [(Bug, Invariant); 27] = [
+const MOVING: [(Bug, Invariant); 26] = [
     (Bug::RowsNotCompared, Invariant::MembersKeepTheRules),
     (Bug::CopiedBeforeAdoption, Invariant::MembersKeepTheRules),
     (Bug::ReaderAloneCounts, Invariant::CopiesAreKept),
@@ -93,7 +97,6 @@ const MOVING: [(Bug, Invariant); 27] = [
     (Bug::JoinerAnswersReads, Invariant::PromisesAreKept),
     (Bug::LatePartsDropped, Invariant::MovesEnd),
     (Bug::LateHandoffsDropped, Invariant::HintsGoHome),
-    (Bug::MovesKeepTheirNodes, Invariant::MovesEnd),
     (Bug::HoldIgnored, Invariant::CopiesAreKept),
 ];
 
@@ -189,15 +192,27 @@ const REGIONS: &[(Bug, Invariant)] = &[
     (Bug::NoFullSyncAtLink, Invariant::RegionsConverge),
     (Bug::WaitEndsAtOnce, Invariant::WaitsAreTrue),
     (Bug::OwnExpiryCounts, Invariant::ExpiriesAreKept),
+    (Bug::CrossesBeforeSync, Invariant::NothingUnsyncedShows),
+    (Bug::MergeNeedsOneCopy, Invariant::RepliesAreDurable),
+    (Bug::ForeignContextRefused, Invariant::ContextsStayValid),
+    // These show that runs with regions also check the rules of one cluster.
+    (Bug::AnswersCountedTwice, Invariant::RepliesAreDurable),
+    (Bug::FallbackCountsAsPrimary, Invariant::HonestQuorums),
+    (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue),
+    (Bug::CoversUnseen, Invariant::UnseenSiblingsStay),
+    (Bug::SwapBeforeCopy, Invariant::CopiesAreKept),
+    (Bug::ReadGoesBySetting, Invariant::LastWriteWins),
+    (Bug::RedisReadWithoutOwner, Invariant::OwnersAnswer),
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 91] = [
+const SCRIPTED: [(Bug, Invariant, &str); 92] = [
+    (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, "a_disk_is_lost_while_a_row_names_all_members"),
     (Bug::HaltedNodeSpins, Invariant::WakesAreTimely, "a_node_halts_while_its_disk_stalls"),
     (Bug::NoWakeForDeadlines, Invariant::WakesAreTimely, "a_get_ends_at_its_deadline"),
     (Bug::NoWakeForWatches, Invariant::WakesAreTimely, "a_watch_ends_after_its_wait"),
     (Bug::NoWakeForVotes, Invariant::WakesAreTimely, "a_change_of_the_layout_needs_the_vote_of_its_proposer"),
-    (Bug::NoWakeForHeartbeats, Invariant::WakesAreTimely, "an_idle_leader_sends_its_heartbeats"),
+    (Bug::NoWakeForHeartbeats, Invariant::WakesAreTimely, "each_new_leader_sends_its_heartbeats"),
     (Bug::LostBootVouchedFor, Invariant::MembersKeepTheRules, "an_answer_to_a_lost_boot_reaches_the_next"),
     (Bug::PausesGrowAcrossRounds, Invariant::ReplicasConverge, "a_repair_crosses_each_drop"),
     (Bug::LostBacklogNoticedLate, Invariant::WaitsAreTrue, "a_wait_asks_a_node_that_has_lost_its_pending_key"),
@@ -297,60 +312,63 @@ const SCRIPTED: [(Bug, Invariant, &str); 91] = [
 /// Seeds that catch the bugs which take long to find. A change of the protocols may spoil one. The search then
 /// goes on from seed 0, and prints the seed to put here.
 const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
-    (Bug::AcceptedLayoutIgnored, Invariant::OneLayoutAVersion, 252),
-    (Bug::AnswersCountedTwice, Invariant::PromisesAreKept, 367),
-    (Bug::AnswersCountedTwice, Invariant::VotesAreOnDisk, 171),
-    (Bug::BeatenValueOutlivesReap, Invariant::Linearizable, 727),
-    (Bug::CopyHeard, Invariant::NoFalseFence, 150),
-    (Bug::EpochSurvivesCrash, Invariant::AcknowledgedWritesStay, 194),
-    (Bug::EpochSurvivesCrash, Invariant::OneDotOneValue, 25),
-    (Bug::EpochsBeginAtOne, Invariant::AcknowledgedWritesStay, 256),
-    (Bug::ExpiredDroppedAlone, Invariant::NothingIsRevived, 49),
-    (Bug::ForwardsTwice, Invariant::ForwardedOnce, 201),
-    (Bug::GrantsWithOperations, Invariant::NothingIsRevived, 1),
+    (Bug::BeatenValueOutlivesReap, Invariant::Linearizable, 2_951),
+    (Bug::DedupRecordsEndWithTheirWriter, Invariant::RetriesAreRecognised, 385),
+    (Bug::ExpiredDroppedAlone, Invariant::NothingIsRevived, 33),
+    (Bug::ExpiryWithoutTombstone, Invariant::Linearizable, 15),
+    (Bug::FormerMemberHeard, Invariant::MembersKeepTheRules, 13),
+    (Bug::GrantsWithOperations, Invariant::NothingIsRevived, 27),
     (Bug::HandoffOutlivesItsRow, Invariant::HintsGoHome, 37),
-    (Bug::HealingForgetsOwnWrites, Invariant::CopiesAreKept, 665),
-    (Bug::HoldIgnored, Invariant::CopiesAreKept, 278),
-    (Bug::LateHandoffsDropped, Invariant::HintsGoHome, 220),
+    (Bug::HoldIgnored, Invariant::CopiesAreKept, 14),
+    (Bug::JoinerAnswersReads, Invariant::PromisesAreKept, 14),
+    (Bug::LateHandoffsDropped, Invariant::HintsGoHome, 33),
     (Bug::LatePartsDropped, Invariant::MovesEnd, 84),
-    (Bug::LeaderSkipsRewrite, Invariant::Linearizable, 601),
-    (Bug::LeaderSkipsWriteBack, Invariant::Linearizable, 137),
-    (Bug::LeaderTrustsItsDisk, Invariant::Linearizable, 51),
-    (Bug::LeavesWithHints, Invariant::MembersKeepTheRules, 16),
-    (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules, 51),
-    (Bug::MergeKeepsEpoch, Invariant::OneDotOneValue, 316),
-    (Bug::ModeFromFlag, Invariant::ReapingKeepsTheRules, 58),
-    (Bug::MonotonicSkipsRepair, Invariant::MonotonicReads, 55),
-    (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, 518),
-    (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue, 204),
-    (Bug::DedupRecordsEndWithTheirWriter, Invariant::RetriesAreRecognised, 12),
-    (Bug::OnlyCoordinatorNotes, Invariant::RegionsConverge, 73),
-    (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 25),
-    (Bug::OwnExpiryCounts, Invariant::ExpiriesAreKept, 348),
-    (Bug::UnknownWritersPileUp, Invariant::RecordsStaySmall, 26),
-    (Bug::ActorCountOutlivesEpoch, Invariant::ChangesStay, 150),
+    (Bug::LeavesWithHints, Invariant::MembersKeepTheRules, 33),
+    (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules, 377),
+    (Bug::OnlyReadersAsked, Invariant::NothingIsRevived, 35),
+    (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 14),
+    (Bug::RetiredTooEarly, Invariant::MembersKeepTheRules, 12),
 ];
 
-fn all() -> impl Iterator<Item = (Bug, Invariant)> {
-    let scripted = SCRIPTED.map(|(bug, invariant, _)| (bug, invariant));
-    let damage = DAMAGE.map(|(bug, invariant, _)| (bug, invariant));
-    REAPING
-        .into_iter()
-        .chain(MOVING)
-        .chain(COPYING)
-        .chain(PLANTED)
-        .chain(MAPS)
-        .chain(REDIS)
-        .chain(REGIONS.iter().copied())
-        .chain(WATCHING)
-        .chain(damage)
-        .chain(scripted)
+/// Where a bug is looked for.
+#[derive(Clone, Copy)]
+enum Runs {
+    Scene(&'static str),
+    Seeds(Options),
 }
 
-/// All bugs, or those whose names or invariants contain the word in `ONLY`.
-fn chosen() -> Vec<(Bug, Invariant)> {
+impl Runs {
+    fn name(self) -> &'static str {
+        match self {
+            Runs::Scene(name) => name,
+            Runs::Seeds(options) => options.mode.name(),
+        }
+    }
+}
+
+fn all() -> impl Iterator<Item = (Bug, Invariant, Runs)> {
+    let of = |mode| Options { mode, ..Options::default() };
+    let lists: [(&[(Bug, Invariant)], Options); 9] = [
+        (&REAPING, of(Mode::Reaping)),
+        (&MOVING, of(Mode::Members)),
+        (&COPYING, of(Mode::Copies)),
+        (&PLANTED, of(Mode::Leaderless)),
+        (&LEADING, of(Mode::Leader)),
+        (&MAPS, of(Mode::Maps)),
+        (&REDIS, of(Mode::Redis)),
+        (REGIONS, of(Mode::Regions)),
+        (&WATCHING, Options { has_watches: true, ..of(Mode::Reaping) }),
+    ];
+    let random = lists.into_iter().flat_map(|(list, it)| list.iter().map(move |&(bug, by)| (bug, by, Runs::Seeds(it))));
+    random
+        .chain(DAMAGE.map(|(bug, by, mode)| (bug, by, Runs::Seeds(Options { has_damage: true, ..of(mode) }))))
+        .chain(SCRIPTED.map(|(bug, by, scene)| (bug, by, Runs::Scene(scene))))
+}
+
+/// All bugs, or those whose names, invariants, modes or scenes contain the word in `ONLY`.
+fn chosen() -> Vec<(Bug, Invariant, Runs)> {
     let word = std::env::var("ONLY").unwrap_or_default();
-    all().filter(|pair| format!("{pair:?}").contains(&word)).collect()
+    all().filter(|(bug, invariant, runs)| format!("{bug:?} {invariant:?} {}", runs.name()).contains(&word)).collect()
 }
 
 /// Plants `bug` and plays a scene, which must violate `invariant`. The error says why it proves nothing.
@@ -367,28 +385,11 @@ fn stage(bug: Bug, invariant: Invariant, scene: &str) -> Result<(String, String)
 }
 
 /// Plants `bug` and looks for a run that violates `invariant`. The error says why there is none.
-fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
-    if let Some((.., scene)) = SCRIPTED.iter().find(|known| (known.0, known.1) == (bug, invariant)) {
-        return stage(bug, invariant, scene);
-    }
+fn hunt(bug: Bug, invariant: Invariant, options: Options) -> Result<(String, String), String> {
     plant(Some(bug));
-    let has_watches = WATCHING.contains(&(bug, invariant));
-    let mode = match invariant {
-        _ if MAPS.contains(&(bug, invariant)) => Mode::Maps,
-        _ if REDIS.contains(&(bug, invariant)) => Mode::Redis,
-        _ if REGIONS.contains(&(bug, invariant)) => Mode::Regions,
-        _ if REAPING.contains(&(bug, invariant)) || has_watches => Mode::Reaping,
-        _ if COPYING.contains(&(bug, invariant)) => Mode::Copies,
-        _ if MOVING.contains(&(bug, invariant)) => Mode::Members,
-        Invariant::Linearizable | Invariant::AgesAreTrue => Mode::Leader,
-        _ if bug == Bug::EarlierLeaderForgotten => Mode::Leader,
-        _ => Mode::Leaderless,
-    };
-    let damaged = DAMAGE.iter().find(|known| (known.0, known.1) == (bug, invariant)).map(|known| known.2);
-    let mode = damaged.unwrap_or(mode);
-    let options = Options { is_traced: false, only: Some(invariant), mode, has_damage: damaged.is_some(), has_watches };
+    let options = Options { only: Some(invariant), ..options };
     // One in eight of the clusters that reap has a leader.
-    let needs_leader = mode == Mode::Reaping && invariant == Invariant::Linearizable;
+    let needs_leader = options.mode == Mode::Reaping && invariant == Invariant::Linearizable;
     let known = KNOWN_SEEDS.iter().filter(|known| (known.0, known.1) == (bug, invariant)).map(|known| known.2);
     let found = known
         .chain((0..SEEDS).map(|n| if needs_leader { n * 8 + 7 } else { n }))
@@ -396,20 +397,23 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
     plant(None);
     let (seed, what) = found.ok_or_else(|| format!("NOT caught in {SEEDS} seeds"))?;
     check(seed, Options { only: None, ..options })
-        .map(|_| (format!("seed {seed}"), what))
+        .map(|_| (format!("seed {seed} of {}", options.mode.name()), what))
         .map_err(|why| format!("seed {seed} fails without the bug: {why}"))
 }
 
 /// Takes bugs from the list until none is left. Returns how many were caught.
 fn hunt_all(next: &AtomicUsize) -> usize {
     let mut caught = 0;
-    while let Some((bug, invariant)) = chosen().get(next.fetch_add(1, Ordering::Relaxed)) {
+    while let Some((bug, invariant, runs)) = chosen().get(next.fetch_add(1, Ordering::Relaxed)) {
         let began = Instant::now();
-        let found = hunt(*bug, *invariant);
+        let found = match *runs {
+            Runs::Scene(scene) => stage(*bug, *invariant, scene),
+            Runs::Seeds(options) => hunt(*bug, *invariant, options),
+        };
         let (bug, invariant, seconds) = (format!("{bug:?}"), format!("{invariant:?}"), began.elapsed().as_secs_f64());
         caught += usize::from(found.is_ok());
         let line = match found {
-            Ok((run, what)) => format!("{run:<9} {}", what.chars().take(90).collect::<String>()),
+            Ok((run, what)) => format!("{run:<23} {}", what.chars().take(90).collect::<String>()),
             Err(why) => why,
         };
         println!("{bug:<24} {invariant:<24} {seconds:>5.1} s  {line}");
@@ -419,8 +423,8 @@ fn hunt_all(next: &AtomicUsize) -> usize {
 
 fn main() -> ExitCode {
     let unproven: Vec<Invariant> =
-        Invariant::VARIANTS.iter().copied().filter(|i| !all().any(|(_, by)| by == *i)).collect();
-    let unplanted: Vec<Bug> = Bug::VARIANTS.iter().copied().filter(|b| !all().any(|(bug, _)| bug == *b)).collect();
+        Invariant::VARIANTS.iter().copied().filter(|i| !all().any(|(_, by, _)| by == *i)).collect();
+    let unplanted: Vec<Bug> = Bug::VARIANTS.iter().copied().filter(|b| !all().any(|(bug, ..)| bug == *b)).collect();
     if !unproven.is_empty() || !unplanted.is_empty() {
         eprintln!("no bug is planted for {unproven:?}, and no invariant is named for {unplanted:?}");
     }

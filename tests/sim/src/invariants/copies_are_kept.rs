@@ -14,7 +14,7 @@ use crate::world::{PARTITIONS, index};
 pub fn check(request: RequestId, facts: &Facts) -> Option<String> {
     let (sent, dots) = (facts.sent.get(&request)?, facts.dots_of.get(&request)?);
     let key = &sent.put.key;
-    if facts.reaped.get(key).is_some_and(|reaped| dots.iter().any(|dot| reaped.knows(*dot))) {
+    if dots.iter().any(|dot| facts.is_reaped(key, *dot)) {
         return None;
     }
     let had_it = |lost: &usize| dots.iter().any(|dot| facts.has_on_disk(*lost, key, dot.actor, dot.counter));

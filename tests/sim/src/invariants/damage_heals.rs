@@ -72,7 +72,7 @@ impl Damage {
             is_whole && facts.stores_now(other, key, dot)
         };
         let mut slots = facts.layout.row(key.partition(PARTITIONS)).iter().filter(|slot| slot.reader().is_some());
-        slots.any(|slot| slot.nodes().map(index).all(has)) || is_reaped(key, dot, facts)
+        slots.any(|slot| slot.nodes().map(index).all(has)) || facts.is_reaped(key, dot)
     }
 
     /// The record that `node` had at `place` before the present one.
@@ -99,7 +99,7 @@ impl Damage {
             let last = writes.iter().rfind(|last| (last.space, &last.key) == (Space::Data, &write.key))?;
             let state = state_of(Space::Data, &last.key, last.new.as_ref()).map(|(_, state)| state).unwrap_or_default();
             let mut owed = self.hits.get(&(node, key.clone()))?.owed.iter();
-            let dot = owed.find(|dot| !state.knows(**dot) && !is_reaped(&key, **dot, facts))?;
+            let dot = owed.find(|dot| !state.knows(**dot) && !facts.is_reaped(&key, **dot))?;
             Some(format!("n{node} heals {:?} without {}", key.key(), trace::dot(*dot)))
         })
     }
@@ -140,9 +140,4 @@ impl Damage {
 /// The newest event of each writer of a state.
 pub fn tops(state: &State) -> impl Iterator<Item = Dot> {
     state.context().0.into_iter().map(|(actor, counter)| Dot { actor, counter })
-}
-
-fn is_reaped(key: &Key, dot: Dot, facts: &Facts) -> bool {
-    // Of a map, the facts know which writers were dropped, but not the covered events above their last items.
-    facts.reaped.get(key).is_some_and(|reaped| reaped.knows(dot) || (key.is_map() && reaped.top(dot.actor) > 0))
 }

@@ -24,7 +24,7 @@ pub enum Invariant {
     HonestQuorums,
     /// A forwarded put is never forwarded again (`forwarded_once.rs`).
     ForwardedOnce,
-    /// A node shows nothing before it is synced (`nothing_unsynced_shows.rs`).
+    /// A node shows nothing before it is synced (`nothing_unsynced_shows.rs`, `crossings_are_synced.rs`).
     NothingUnsyncedShows,
     /// The state that a node stores for a key only grows (`states_only_grow.rs`).
     StatesOnlyGrow,
@@ -40,7 +40,7 @@ pub enum Invariant {
     /// A retry of an applied put writes nothing, and another put with its request id is refused
     /// (`retries_are_recognised.rs`).
     RetriesAreRecognised,
-    /// A context that the store has returned is never refused (docs/design.md, Causality).
+    /// A context that the store has returned is never refused (`contexts_stay_valid.rs`).
     ContextsStayValid,
     /// No version names two layouts (`layouts_are_agreed.rs`).
     OneLayoutAVersion,
@@ -87,7 +87,8 @@ pub enum Invariant {
     WatchersLearn,
     /// No read or write of a Redis key is answered without an owner (`redis.rs`).
     OwnersAnswer,
-    /// What a transaction has written or found is on W disks before it is acknowledged (`redis.rs`).
+    /// What a transaction has written or found is on W disks before it is acknowledged (`redis.rs`). So is each
+    /// write with regions (`regions.rs`, `crossings_are_synced.rs`).
     RepliesAreDurable,
     /// A transaction replies as one Redis server would. Without faults, that holds for all of them together, and no
     /// outcome is unknown (`redis.rs`, `run/redis/history.rs`).

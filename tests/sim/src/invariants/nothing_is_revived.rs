@@ -40,6 +40,11 @@ impl Reaps {
             let shown = || old.dots().filter(|(dot, _)| dot.actor == writer);
             dropped.cover(&Context([(writer, shown().next().map_or(top, |(dot, _)| dot.counter - 1))].into()));
             shown().for_each(|(dot, payload)| dropped.add(dot, payload.clone()));
+            // In a map or a Redis key, covered events may also follow the last one that shows.
+            if let Some((last, payload)) = shown().last().filter(|(last, _)| last.counter < top) {
+                dropped.add(Dot { counter: top, ..last }, payload.clone());
+                dropped.retain(|dot, _| old.shows(dot));
+            }
         }
         if dropped.is_empty() {
             return None;

@@ -13,6 +13,7 @@ use driftkv_core::decode_forwarded_outcome;
 use driftkv_core::effect::{Failure, Put, Reply};
 use driftkv_core::id::Key;
 use driftkv_core::message::{Message, Purpose};
+use driftkv_core::tree::item_hash;
 
 use super::forwarded_once::Forwards;
 use crate::facts::{Facts, covers};
@@ -69,7 +70,7 @@ impl Shown {
                 shown.and_then(|dot| early(key, dot, "acknowledges"))
             }
             Message::TreeKeys { keys, .. } => {
-                let shown = keys.iter().find(|(key, hash)| !facts.had_hash(from, key, *hash));
+                let shown = keys.iter().find(|(key, hash)| !facts.had_hash(from, item_hash(key, *hash)));
                 shown.map(|(_, hash)| format!("n{from} lists a key with hash {hash:x}, which it never had synced"))
             }
             Message::Forward { op, put, .. } => {

@@ -48,8 +48,7 @@ pub fn minted(key: &Key, state: &State, facts: &Facts) -> Vec<String> {
                 payload.request.0 >> 64
             )
         };
-        let is_forgotten = facts.reaped.get(key).is_some_and(|reaped| reaped.knows(*other))
-            || facts.unrecorded.contains(&(node, payload.request));
+        let is_forgotten = facts.is_reaped(key, *other) || facts.unrecorded.contains(&(node, payload.request));
         (facts.is_primary(node, key) && !is_forgotten).then(what)
     });
     twice.collect()

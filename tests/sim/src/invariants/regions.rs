@@ -107,8 +107,8 @@ pub struct Oracle {
     pub breaches: Vec<Breach>,
     /// How often the interesting things have happened.
     pub counts: RegionCounts,
-    /// The write events of the shared plain keys in all regions, from the first commit on.
-    plain: Option<Facts>,
+    /// The write events of the shared keys in all regions, from the first commit on.
+    events: Option<Facts>,
     /// The newest layout on the disks of each cluster.
     versions: BTreeMap<usize, u64>,
     only: Option<Invariant>,
@@ -264,22 +264,22 @@ impl Oracle {
                 self.breach(Invariant::OwnersAnswer, format!("n{} runs a transaction as a fallback", site.node));
             }
         }
-        if !key.has_items() && *key != local_key() {
-            let plain = self.plain.get_or_insert_with(|| Facts::new(site.layout.clone(), ClusterConfig::default()));
-            let broken = one_dot_one_value::check(key, state, plain);
-            plain.clocks[site.node] = site.fastest;
-            plain.note_state(key, state);
+        if *key != local_key() {
+            let events = self.events.get_or_insert_with(|| Facts::new(site.layout.clone(), ClusterConfig::default()));
+            let broken = one_dot_one_value::check(key, state, events);
+            events.clocks[site.node] = site.fastest;
+            events.note_state(key, state);
             broken.into_iter().for_each(|what| self.breach(Invariant::OneDotOneValue, what));
         }
     }
 
-    /// Judges all that any disk has covered of a plain key. `facts` has the puts of all regions.
-    pub(crate) fn check_siblings(&mut self, key: &Key, facts: &Facts) {
+    /// Judges all that any disk has covered of a plain key, and its `last` state. `facts` has the puts of all regions.
+    pub(crate) fn check_siblings(&mut self, key: &Key, last: &State, facts: &Facts) {
         let all = self.ever_seen(key);
-        let Some(plain) = &mut self.plain else { return };
-        plain.inherit_puts(facts);
+        let Some(events) = &mut self.events else { return };
+        events.inherit_puts(facts);
         let (unseen, (back, _)) =
-            (unseen_siblings_stay::check(key, &all, plain), deleted_values_stay_away::check(key, &all, plain));
+            (unseen_siblings_stay::check(key, &all, events), deleted_values_stay_away::check(key, last, events));
         unseen.into_iter().for_each(|what| self.breach(Invariant::UnseenSiblingsStay, what));
         back.into_iter().for_each(|what| self.breach(Invariant::DeletedValuesStayAway, what));
     }

@@ -21,8 +21,7 @@ const LOOK_INTERVAL_MS: u64 = 100;
 /// Lets the run go on until everything has converged, then judges the final states.
 pub fn converge(world: &mut World, keys: u32, hear: impl FnMut(&mut World)) {
     settle(world, keys, hear);
-    let finals = (0..keys).map(|n| (key(n), fold(world, n))).collect::<BTreeMap<_, _>>();
-    world.judge_mut().ended(&finals);
+    judge_finals(world, 0, (0..keys).map(key));
 }
 
 /// Lets the run go on until everything has converged.
@@ -30,7 +29,7 @@ pub fn settle(world: &mut World, keys: u32, hear: impl FnMut(&mut World)) {
     settle_keys(world, &(0..keys).map(key).collect::<Vec<_>>(), |_, state| is_reapable(state), hear);
 }
 
-/// The same for any keys. `is_ripe` says whether reaping still has work on a state.
+/// The same for any keys. `is_reapable` says whether reaping still has work on a state.
 pub fn settle_keys(
     world: &mut World,
     keys: &[Key],
@@ -66,13 +65,17 @@ pub fn settle_until(
     }
 }
 
-/// The merged state of a key from all of its owners, with what was reaped of it.
-fn fold(world: &World, n: u32) -> State {
-    let mut all = world.facts().reaped.get(&key(n)).cloned().unwrap_or_default();
-    for (_, state) in world.stored(&key(n)) {
-        all.merge(&state);
-    }
-    all
+/// Judges the merged state of each key from all of its owners in a cluster, with what was reaped of it.
+pub fn judge_finals(world: &mut World, cluster: usize, keys: impl IntoIterator<Item = Key>) {
+    let fold = |key: Key| {
+        let mut all = world.clusters[cluster].judge.facts.reaped.get(&key).cloned().unwrap_or_default();
+        for owner in world.owners(cluster, &key) {
+            all.merge(&world.state(owner, &key));
+        }
+        (key, all)
+    };
+    let finals: BTreeMap<Key, State> = keys.into_iter().map(fold).collect();
+    world.clusters[cluster].judge.ended(&finals);
 }
 
 /// Whether nothing of a state lives for ever, or too many of its writers have no value.

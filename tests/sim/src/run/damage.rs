@@ -73,7 +73,7 @@ impl Damage {
         match self.rng.random_range(0..8) {
             0 => world.disk(node).scrub(),
             1 if may_thin => self.hit_hint(world, node),
-            2 if may_thin && !self.shape.has_own_quorums && self.shape.config.read_quorum > 1 => {
+            2 if may_thin && !self.shape.has_own_quorums && facts.config.read_quorum > 1 => {
                 self.hit_dedup_records(world, node)
             }
             _ => self.hit_record(world, node, may_thin),

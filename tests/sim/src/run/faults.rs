@@ -46,7 +46,7 @@ impl Faults {
             return;
         }
         if self.has_lulls && world.rng.random_range(0..6) == 0 {
-            return world.recover();
+            return world.recover_clusters();
         }
         let a = world.rng.random_range(0..world.count());
         let b = world.peers(a).choose(&mut world.rng).copied().unwrap_or(a);
@@ -85,6 +85,7 @@ impl Faults {
             }
             22 | 23 => world.delay_layouts(a),
             24 if world.is_up(a) => world.stall_disk(a),
+            // A fault that does not apply ends the stalls too, so that most of them are short.
             _ => (0..world.count()).for_each(|node| world.end_stall(node)),
         }
     }
@@ -98,7 +99,7 @@ impl Faults {
             return false;
         }
         let node = world.hints().first().map_or_else(|| world.any_node(), |(holder, ..)| *holder);
-        world.recover();
+        world.recover_clusters();
         self.has_absentee = roll == 0 && !returns;
         self.next = world.now.plus(if self.has_absentee { 1_000 } else { 300 });
         match world.rng.random_range(0..3) {

@@ -44,6 +44,11 @@ pub fn context_in(token: &Bytes, key: &Key) -> Option<Context> {
     IDS.into_iter().find_map(|id| Context::from_token(token, id, key).ok())
 }
 
+/// The cluster that has given a token, unless that is empty.
+pub fn issuer_of(token: &Bytes, key: &Key) -> Option<ClusterId> {
+    IDS.into_iter().find(|id| !token.is_empty() && Context::from_token(token, *id, key).is_ok())
+}
+
 impl World {
     /// Starts the nodes of an empty cluster in three zones, and sends each the bootstrap.
     pub fn add_cluster(&mut self, config: ClusterConfig, region: Region) -> usize {
@@ -72,7 +77,7 @@ impl World {
 
     fn add_judge(&mut self, layout: Layout, config: ClusterConfig, region: Region) -> usize {
         let mut judge = Judge::new(layout, config, self.only);
-        (judge.is_reaping, judge.has_regions) = (self.tuning.reaps, self.has_regions());
+        judge.is_reaping = self.tuning.reaps;
         match self.tuning.maps.filter(|_| config.mode == Mode::Leaderless) {
             Some(maps) if maps.serves_redis => judge.watch_redis(),
             Some(maps) => judge.watch_values(if self.tuning.reaps { maps.reap_after_ms } else { u64::MAX }),

@@ -37,7 +37,7 @@ impl World {
         judge.asked(node, token, request, terms);
     }
 
-    /// Tells all judges of a new put of a plain key, whose client has `seen` the values of these puts.
+    /// Tells all judges of a new put, whose client has `seen` the values of these puts.
     pub fn announce(&mut self, put: &Put, seen: &BTreeSet<RequestId>) {
         self.clusters.iter_mut().for_each(|cluster| cluster.judge.facts.note_put(put, seen));
     }
@@ -59,13 +59,11 @@ impl World {
         self.input(to, Input::Peer { from: incarnation(from), at: self.clock(to), envelope });
     }
 
-    /// Lets so many milliseconds pass, unless an invariant is broken before.
+    /// Lets so many milliseconds pass.
     pub fn pass(&mut self, ms: u64) {
         let until = self.now.plus(ms);
         while self.due.first_key_value().is_some_and(|((at, _), _)| *at <= until) {
-            if !self.advance() {
-                return;
-            }
+            self.advance();
         }
         self.now = until;
     }

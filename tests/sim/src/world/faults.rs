@@ -205,8 +205,13 @@ impl World {
 
     /// Ends all faults, also those between regions.
     pub fn recover(&mut self) {
-        self.heal();
         self.wan.heal();
+        self.recover_clusters();
+    }
+
+    /// Ends the faults within all clusters.
+    pub fn recover_clusters(&mut self) {
+        self.heal();
         self.run_clocks();
         for node in 0..self.count() {
             self.resume(node);

@@ -84,6 +84,7 @@ pub(super) enum Crossing {
 
 impl World {
     pub(super) fn send_afar(&mut self, node: usize, effect: RegionEffect) {
+        self.judge_of_mut(node).sends_afar(node, &effect);
         match effect {
             RegionEffect::Call { region, call } => self.call(node, region, call),
             RegionEffect::Reply { token: stream, reply } => {

@@ -123,6 +123,7 @@ impl World {
             format!("client {token} watches n{node} for {} ms: {}", watch.wait_ms, trace::request(&get))
         });
         self.show_request(node, token, &get);
+        self.judge_of_mut(node).presented(node, token, &watch.get.key, &watch.since);
         self.input(node, Input::Watch { token, at: self.clock(node), watch });
         token
     }

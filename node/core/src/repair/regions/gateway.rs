@@ -156,6 +156,7 @@ impl Gateway {
             } else {
                 self.running += 1;
                 let w = shared.settings.buckets.get(&key.bucket_name()).and_then(|bucket| bucket.write_quorum);
+                let w = if planted(Bug::MergeNeedsOneCopy) { Some(1) } else { w };
                 merges.push((
                     Origin::Region { call: number, index },
                     Put::of_merge(key, state, call.region, w.unwrap_or(0)),

@@ -10,6 +10,7 @@ use super::greetings::{hang_up, note_answer};
 use super::partner::{Partner, sender_at};
 use crate::base::flow::{Flow, Pace};
 use crate::base::id::Key;
+use crate::base::planted::{Bug, planted};
 use crate::base::store::{Found, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::record::Stored;
@@ -217,8 +218,8 @@ impl Partner {
         if keys.is_empty() {
             return;
         }
-        let (op, bytes) =
-            (shared.call_region(Release::AfterSync, self.id, request), bytes + KEY_BYTES * keys.len() as u64);
+        let release = if planted(Bug::CrossesBeforeSync) { Release::Now } else { Release::AfterSync };
+        let (op, bytes) = (shared.call_region(release, self.id, request), bytes + KEY_BYTES * keys.len() as u64);
         self.calls.in_flight = (self.calls.in_flight.0 + keys.len(), self.calls.in_flight.1 + bytes);
         self.calls.open.insert(op, Call { sent_at: shared.now(), read_at: clock(shared), keys, bytes, token });
     }

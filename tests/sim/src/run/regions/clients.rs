@@ -77,7 +77,8 @@ impl Writer {
     /// Returns the token.
     pub fn write(&mut self, world: &mut World, node: usize, (put, adds): CountedPut) -> u64 {
         world.oracle.asked(self.next + 1, world.cluster_of(node), &put, adds);
-        if !put.key.has_items() {
+        // The attempts of a retried increment may be in different regions, so only the oracle can follow them.
+        if adds.is_none_or(|(name, _)| name != RETRIED) {
             world.announce(&put, &self.reads.get(&put.key).cloned().unwrap_or_default().1);
         }
         self.ask(world, node, Request::Put(put))
@@ -181,15 +182,21 @@ impl Clients {
         self.next = world.now.plus(world.rng.random_range(1..pause_ms));
         let key = self.keys.choose(&mut world.rng).cloned().filter(|_| chance(world, 90)).unwrap_or_else(local_key);
         let node = any_node(world);
+        let copies = world.judge_of(node).facts.config.replication_factor;
         if chance(world, 20) {
             let mode = ReadMode::monotonic_if(!key.is_redis() && chance(world, 40));
-            let get = Get { key: key.clone(), mode, max_age_ms: 0, r: 0, timeout_ms: 0 };
+            let get =
+                Get { key: key.clone(), mode, max_age_ms: 0, r: world.rng.random_range(0..=copies), timeout_ms: 0 };
             let token = self.writer.ask(world, node, Request::Get(get));
-            self.errands.insert(token, Errand::KeepContext(key));
+            // A restored copy has the id of its original, which would take its context for a key that they do not share.
+            if key != local_key() || !world.judge_of(node).was_restored() {
+                self.errands.insert(token, Errand::KeepContext(key));
+            }
         } else if let Some((put, adds)) = self.choose(world, node, &key) {
+            let put = Put { w: if chance(world, 10) { copies } else { 0 }, ..put };
             if adds.is_some_and(|(name, _)| name == RETRIED) {
                 let at = world.now.plus(world.rng.random_range(1..400));
-                self.retries.push((at, any_node(world), (Put { is_retry: true, ..put.clone() }, adds)));
+                self.retries.push((at, any_node(world), (Put { is_retry: true, w: 0, ..put.clone() }, adds)));
                 // Some first attempts never arrive.
                 if chance(world, 30) {
                     return;

@@ -29,7 +29,13 @@ pub fn converge(world: &mut World, go_on: impl FnMut(&mut World)) {
         let (_, last) = &world.stored(&key)[0];
         world.oracle.ended(&key, last, &wanted, world.fastest_clock(wanted[0]).0);
         if keeps_siblings && !key.has_items() {
-            world.oracle.check_siblings(&key, &world.clusters[0].judge.facts);
+            world.oracle.check_siblings(&key, last, &world.clusters[0].judge.facts);
+        }
+    }
+    for cluster in wanted {
+        // The judge of a restored cluster has not seen the writes before its backup.
+        if !world.clusters[cluster].judge.was_restored() {
+            converge::judge_finals(world, cluster, [local_key()]);
         }
     }
 }

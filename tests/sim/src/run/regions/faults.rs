@@ -1,4 +1,4 @@
-//! The faults that only regions have: cuts between them, streams that break, and damaged backlogs.
+//! The faults that only regions have: cuts between them, streams that break, damaged backlogs, and a full region.
 
 use driftkv_core::store::Space;
 use driftkv_core::time::Time;
@@ -27,15 +27,17 @@ impl WanFaults {
             return;
         }
         self.next = world.now.plus(world.rng.random_range(1..self.calm_ms));
-        let (node, other) = (world.rng.random_range(0..world.count()), world.rng.random_range(0..world.clusters.len()));
+        let node = world.rng.random_range(0..world.count());
         let (cluster, cut) = (world.cluster_of(node), any_cut(world));
-        match world.rng.random_range(0..8) {
+        let other = (cluster + world.rng.random_range(1..world.clusters.len())) % world.clusters.len();
+        match world.rng.random_range(0..11) {
             0 | 1 => world.cut_regions(cluster, other, cut),
             2 => drop(world.wan.cuts.insert((cluster, other), cut)),
             3 => drop(world.wan.blind.insert(node)),
             4 => world.break_streams(|from, _| from == node),
             5 if self.has_damage => drop(damage_backlog(world, node)),
             5 | 6 => world.restart(node),
+            7 => world.present_in(cluster).into_iter().for_each(|node| world.leave_space(node, 0)),
             _ => world.recover(),
         }
         world.break_streams(|_, _| false);

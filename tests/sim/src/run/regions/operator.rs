@@ -272,7 +272,7 @@ pub fn restore(world: &mut World, Backup { copy, snapshots }: Backup) -> Option<
     world.recover();
     world.oracle.counts.events[4] += 1;
     world.restore(newest, nodes, true);
-    // A restore that is interrupted must be repeated, which the other modes cover.
+    // No fault begins meanwhile, because a restore that is interrupted would have to be repeated.
     let has_ended = |world: &World| world.present_in(copy).into_iter().all(|node| world.is_serving(node));
     let until = world.now.plus(ACT_MS);
     while !has_ended(world) && world.now < until && world.advance() {}

@@ -15,6 +15,7 @@ use super::faults::damage_backlog;
 use super::operator::{back_up, give_up, restore};
 use crate::invariants::Invariant;
 use crate::invariants::regions::{COUNTED, RETRIED};
+use crate::run::losses;
 use crate::run::scenes::scenes;
 use crate::run::stage::Stage;
 use crate::world::buckets::BUCKET;
@@ -35,6 +36,7 @@ scenes! {
     a_hint_reaches_an_owner_that_a_repair_has_reached_before: Regions(ONE, (4, 3)),
     more_keys_change_than_the_backlog_holds: Regions(ONE, ONE),
     the_only_reader_is_replaced_in_a_cut: Regions(ONE, ONE),
+    two_disks_with_a_pending_key_are_lost_at_once: Regions((5, 3), ONE),
     a_pending_key_is_damaged: Regions(ONE, ONE),
     a_lost_region_has_reached_only_one_other: Regions(ONE, ONE, ONE),
     a_retry_is_cancelled_in_the_region_of_its_first_attempt: Regions(ONE, ONE),
@@ -175,6 +177,19 @@ fn the_only_reader_is_replaced_in_a_cut(stage: &mut Stage) {
     stage.wait_until("the key has moved", |Stage { world, .. }| world.state(0, &plain()).is_empty());
 }
 
+/// Only the last owner is left to send it.
+fn two_disks_with_a_pending_key_are_lost_at_once(stage: &mut Stage) {
+    stage.world.cut_regions(0, 1, Cut::Broken);
+    let owners = stage.world.owners(0, &plain());
+    stage.put_shared(owners[0], &plain());
+    stage.wait(100);
+    let order = losses::destroy(&mut stage.world, [owners[0], owners[1]], true);
+    stage.order(0, |world| world.members_of(0).contains(&owners[0]).then(|| order.clone()));
+    stage.wait_until("the heirs are filled", |stage| stage.world.unmoved().is_none());
+    stage.world.recover();
+    stage.wait_until("the value crosses", |stage| !stage.world.state(5, &plain()).is_empty());
+}
+
 fn a_pending_key_is_damaged(stage: &mut Stage) {
     stage.world.cut_regions(0, 1, Cut::Broken);
     stage.put_shared(0, &plain());
@@ -187,11 +202,18 @@ fn a_wait_asks_a_node_that_has_lost_its_pending_key(stage: &mut Stage) {
     a_pending_key_is_damaged(stage);
     let (regions, holders) = (vec!["b".to_owned()], Some([incarnation(0)].into_iter().collect()));
     let wait = RegionWait { key: plain(), regions, holders, timeout_ms: 0 };
-    for token in 1..=50 {
-        stage.world.wait_for_regions(1, token, wait.clone());
-        stage.wait(1);
-    }
-    stage.wait_until("all waits end", |Stage { world, .. }| world.waits.len() == 50);
+    // The question arrives in the batch in which the node passes the fence.
+    stage.world.record(|message| matches!(message, Message::FenceAnswer { .. }));
+    stage.wait_until("the fence is answered", |stage| stage.world.recorded.iter().any(|it| it.to == 0));
+    stage.world.pause(0);
+    stage.wait(20);
+    stage.world.record(|message| matches!(message, Message::Relay(_)));
+    stage.world.recorded.clear();
+    stage.world.wait_for_regions(1, 1, wait);
+    stage.wait_until("the node is asked", |stage| stage.world.recorded.iter().any(|it| it.to == 0));
+    stage.wait(20);
+    stage.world.resume(0);
+    stage.wait_until("the wait ends", |stage| !stage.world.waits.is_empty());
     let is_silent = stage.world.waits.iter().all(|(_, outcome)| matches!(outcome, Err(Failure::RegionSilent(_))));
     stage.expect(Invariant::WaitsAreTrue, is_silent, "no wait succeeds during the cut");
 }

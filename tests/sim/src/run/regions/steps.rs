@@ -47,6 +47,9 @@ impl Stage {
                 return;
             }
         }
+        if let Some((invariant, what)) = unconverged(&self.world) {
+            self.expect(invariant, false, &format!("the regions come to rest, but {what}"));
+        }
     }
 
     /// Sends a write, which must succeed.

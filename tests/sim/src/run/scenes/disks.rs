@@ -2,7 +2,7 @@
 //! Source: docs/design.md, Identity and the rollback fence, and Moving partitions.
 
 use driftkv_core::effect::{Put, Reply};
-use driftkv_core::layout::{Member, Order};
+use driftkv_core::layout::{Member, Order, Slot};
 use driftkv_core::message::{Message, Move};
 
 use crate::invariants::Invariant;
@@ -16,6 +16,7 @@ scenes! {
     a_disk_that_was_set_back_forgets_a_put_that_is_repeated: PlainFive,
     a_disk_that_was_set_back_numbers_its_forwards_as_before: PlainFive,
     a_put_is_forgotten_with_the_only_two_disks_that_had_it: PlainFive,
+    a_disk_is_lost_while_a_row_names_all_members: Three,
     a_joiner_repeats_its_question_under_the_next_leader: Led,
 }
 
@@ -92,6 +93,23 @@ fn expect_to_run_again(stage: &mut Stage, node: usize, put: Put) {
     let is_excused = !facts.must_recognise(&retry, &facts.sent[&retry.request]);
     let runs_again = matches!(stage.retry(node, &retry), Some(Ok(Reply::Put { was_applied: false, .. })));
     stage.expect(Invariant::EveryRequestEnds, runs_again && is_excused, "the put runs again, which the judge allows");
+}
+
+/// Nobody replaces the node, so its slot needs the joiner of another slot.
+fn a_disk_is_lost_while_a_row_names_all_members(stage: &mut Stage) {
+    stage.overwrite(0);
+    let joiner = stage.world.add_machine();
+    stage.world.lose(joiner, |message| matches!(message, Message::Move(Move::CopyGive { .. })));
+    stage.world.propose(0, Order { newcomers: vec![member(joiner)], ..Order::default() });
+    let names_all = |row: &[Slot]| row.iter().flat_map(|slot| slot.nodes()).count() == 4;
+    stage.wait_until("a move begins", |stage| stage.world.layout(0).rows().any(|(_, row)| names_all(row)));
+    stage.wait(300);
+    stage.world.destroy(1);
+    stage.world.judge_mut().facts.lost = Some(1);
+    let order = Order { lost: vec![incarnation(1)], accepts_loss: true, ..Order::default() };
+    stage.world.propose(0, order);
+    stage.wait(100);
+    stage.expect(Invariant::MovesEnd, !stage.world.members().contains(&1), "the lost node is removed during the move");
 }
 
 /// The source answers the first question without knowing the new leader.

@@ -3,11 +3,12 @@
 
 use bytes::Bytes;
 use driftkv_core::effect::{Get, ReadMode, Watch};
-use driftkv_core::layout::{MOVE_RATE_DEFAULT, Order};
+use driftkv_core::layout::{Layout, MOVE_RATE_DEFAULT, Order};
 use driftkv_core::message::Message;
 
 use crate::invariants::Invariant;
 use crate::run::stage::Stage;
+use crate::world::incarnation;
 
 /// A few steps, syncs and messages fit into so many milliseconds.
 const SLACK_MS: u64 = 15;
@@ -18,7 +19,7 @@ scenes! {
     a_get_ends_at_its_deadline: Three,
     a_watch_ends_after_its_wait: Three,
     a_change_of_the_layout_needs_the_vote_of_its_proposer: Three,
-    an_idle_leader_sends_its_heartbeats: Led,
+    each_new_leader_sends_its_heartbeats: Led,
     a_node_halts_while_its_disk_stalls: Three,
 }
 
@@ -50,13 +51,20 @@ fn a_change_of_the_layout_needs_the_vote_of_its_proposer(stage: &mut Stage) {
     stage.world.start(2);
 }
 
-fn an_idle_leader_sends_its_heartbeats(stage: &mut Stage) {
-    stage.world.lead(0);
-    stage.wait(1_000);
+/// Gossip has the same interval, so only a new leader is out of step with it.
+fn each_new_leader_sends_its_heartbeats(stage: &mut Stage) {
     stage.world.record(|message| matches!(message, Message::LeadAsk { .. }));
-    for _ in 0..40 {
-        within(stage, HEARTBEAT_MS, "a heartbeat leaves", |stage| stage.world.recorded.iter().any(|it| it.from == 0));
-        stage.world.recorded.clear();
+    for leader in [1, 2, 0].into_iter().cycle().take(9) {
+        stage.wait(137);
+        stage.world.lead(leader);
+        let leads = |layout: &Layout| layout.leader.is_some_and(|it| it.incarnation == incarnation(leader));
+        stage.wait_until("the node leads", |stage| stage.world.layout_of(leader).is_some_and(leads));
+        for _ in 0..3 {
+            stage.world.recorded.clear();
+            within(stage, HEARTBEAT_MS, "a heartbeat leaves", |stage| {
+                stage.world.recorded.iter().any(|it| it.from == leader)
+            });
+        }
     }
 }
 
@@ -65,11 +73,21 @@ fn a_node_halts_while_its_disk_stalls(stage: &mut Stage) {
     stage.world.restart(0);
     stage.wait_until("the boot is known", |stage| (1..3).all(|witness| stage.world.remembers_boot(witness, 0)));
     stage.roll_back(0);
-    stage.world.record(|message| matches!(message, Message::FenceAnswer { is_behind: true, .. }));
+    stage.world.lose(0, |message| matches!(message, Message::FenceAnswer { .. }));
     stage.world.start(0);
+    // Gossip sets its timers meanwhile.
+    stage.wait(3_000);
+    stage.world.heal();
+    stage.world.record(|message| matches!(message, Message::FenceAnswer { is_behind: true, .. }));
     stage.wait_until("the fence finds the rollback", |stage| !stage.world.recorded.is_empty());
     stage.world.stall_disk(0);
     stage.wait(1_000);
+    for has_halted in [false, true] {
+        stage.world.switch_off_spent();
+        stage.expect(Invariant::EveryRequestEnds, stage.world.is_up(0) != has_halted, "the node halts with its sync");
+        stage.world.end_stall(0);
+        stage.wait(SLACK_MS);
+    }
 }
 
 fn get(stage: &Stage) -> Get {

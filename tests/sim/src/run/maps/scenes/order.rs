@@ -59,7 +59,7 @@ pub fn a_first_attempt_is_held_up_in_its_read(stage: &mut Stage) {
     let [late, later] = [(); 2].map(|()| strict(stage.put()));
     stage.world.lose(0, is_state);
     stage.post(0, &late);
-    while stage.world.is_idle() && stage.world.advance() {}
+    stage.wait_until("the put begins", |stage| !stage.world.is_idle());
     stage.world.pause(0);
     stage.wait(20);
     stage.retry(1, &late);
