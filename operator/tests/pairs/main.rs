@@ -9,12 +9,15 @@
 //! - `operations` are what people do, and `run` plays two of them until the cluster has converged.
 //! - `rules` says what must hold on the way and in the end.
 //! - `world` is the state of the model, and `api` its API server.
-//! - `workloads`, `storage` and `nodes` play the controllers, the storage driver and the nodes.
+//! - `workloads` and `storage` play the controllers and the storage driver.
+//! - `node_model` plays the nodes, and `nodes` connects them to the world.
 //!
 //! Not here: calls that fail, and the validation of objects (`tests/e2e/tests/control_plane`).
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 mod api;
+#[path = "../node_model/mod.rs"]
+mod node_model;
 mod nodes;
 mod operations;
 mod rules;

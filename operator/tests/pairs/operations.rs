@@ -202,7 +202,8 @@ impl World {
     fn can_lose_a_volume(&self, cluster: &Value) -> bool {
         let is_safe = |node: &Value| {
             self.get(CLAIMS, &format!("data-{}", text(&node["name"]))).is_some_and(|claim| {
-                let has_data = self.disks.get(text(&claim["spec"]["volumeName"])).is_some_and(|disk| disk.has_data);
+                let has_data =
+                    self.nodes.disks.get(text(&claim["spec"]["volumeName"])).is_some_and(|disk| disk.has_data);
                 has_data && !is_deleting(&claim) && node["claimUid"] == claim["metadata"]["uid"]
             })
         };

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use driftkv_operator::credentials::{ClusterCredentials, KEYS_FILE};
 use serde_json::{Value, json};
 
-use crate::nodes::access;
+use crate::node_model::access;
 use crate::storage::is_ready;
 use crate::world::{
     BACKUPS, CLAIMS, CLUSTERS, POD_PROTECTION, PODS, SNAPSHOTS, VOLUMES, World, condition, finalizers, holds,
@@ -59,12 +59,9 @@ impl World {
 
     /// Whether this pod serves, while another member does not or lacks the data of a lost volume.
     fn is_needed(&self, pod: &str) -> bool {
-        let serves = |pod: &str| {
-            let stays = self.get(PODS, pod).is_some_and(|pod| !is_deleting(&pod));
-            stays && self.processes.contains_key(pod) && self.disk(pod).state() == "serving"
-        };
+        let serves = |pod: &str| self.get(PODS, pod).is_some_and(|pod| !is_deleting(&pod)) && self.nodes.serves(pod);
         serves(pod)
-            && self.disk(pod).layout.as_ref().is_some_and(|layout| {
+            && self.nodes.disk(pod).layout.as_ref().is_some_and(|layout| {
                 let mut others = layout.members.iter().filter(|member| member.name != pod);
                 others.any(|member| {
                     !serves(&member.name) || layout.moves.iter().any(|slot| slot.to == member.incarnation)
@@ -97,10 +94,10 @@ impl World {
     fn unlike_spec(&self, cluster: &Value) -> Option<String> {
         let spec = &cluster["spec"];
         if spec["asleep"] == true {
-            return self.running(name(cluster)).first().map(|pod| format!("{pod} runs"));
+            return self.nodes.running(name(cluster)).first().map(|pod| format!("{pod} runs"));
         }
         (0..number(&spec["replicas"])).map(|at| format!("{}-{at}", name(cluster))).find_map(|pod| {
-            let disk = self.processes.contains_key(&pod).then(|| self.disk(&pod));
+            let disk = self.nodes.processes.contains_key(&pod).then(|| self.nodes.disk(&pod));
             let Some(layout) =
                 disk.filter(|it| it.has_data && it.state() == "serving").and_then(|it| it.layout.as_ref())
             else {
@@ -123,9 +120,10 @@ impl World {
         let wanted = list(&spec["users"]).iter().map(|user| json!([user["name"], user["tokens"]]));
         let has_users = keys.users().iter().map(|user| json!([user.name, user.tokens])).eq(wanted);
         let folder = Some(keys.node_files());
-        let has_folder = |pod: &String| self.disk(pod).is_secured && self.processes[pod].mounts.folder == folder;
+        let has_folder =
+            |pod: &String| self.nodes.disk(pod).is_secured && self.nodes.processes[pod].mount.folder == folder;
         let has_ca = spec["caGeneration"] == keys.ca_generation() && !keys.is_replacing_ca();
-        has_users && has_ca && self.running(name(cluster)).iter().all(has_folder)
+        has_users && has_ca && self.nodes.running(name(cluster)).iter().all(has_folder)
     }
 
     /// Judges a world in which nothing has moved for a while. Each cause that is known here must be named first.
@@ -151,14 +149,13 @@ impl World {
                 .find(|it| is_it(it))
                 .map(|it| format!("{kind}/{} is left: {}", name(it), it["status"]))
         };
+        let held = self.nodes.processes.keys().find(|pod| self.nodes.disk(pod).hold.is_some());
         of_cluster
             .or_else(|| find(BACKUPS, |backup| !holds(backup, "Ready") && !holds(backup, "Stalled")))
             .or_else(|| find(SNAPSHOTS, |snapshot| !is_ready(snapshot) || is_deleting(snapshot)))
             .or_else(|| find(CLAIMS, |claim| is_deleting(claim) || finalizers(claim).len() > 1))
             .or_else(|| find(VOLUMES, |volume| volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain"))
-            .or_else(|| {
-                self.processes.keys().find(|pod| self.disk(pod).hold.is_some()).map(|pod| format!("{pod} is held"))
-            })
+            .or_else(|| held.map(|pod| format!("{pod} is held")))
     }
 
     fn unfinished_in(&self, cluster: &Value) -> Option<String> {

@@ -18,10 +18,10 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::api;
-use crate::nodes::Admin;
+use crate::node_model::{Admin, NodeModel};
 use crate::operations::{Action, Operation, Script, manifest, restored};
 use crate::storage::CLASSES;
-use crate::world::{BACKUPS, CLUSTERS, SNAPSHOTS, World, condition, holds, name, stem, text, uid};
+use crate::world::{BACKUPS, CLUSTERS, NAMESPACE, SNAPSHOTS, World, condition, holds, name, stem, text, uid};
 
 const ORIGINAL: &str = "demo";
 const STEP: SignedDuration = SignedDuration::from_secs(5);
@@ -110,7 +110,8 @@ impl Run {
 
     /// A cluster that serves, and has one scheduled backup.
     pub async fn settled(start: Start) -> Run {
-        let mut world = World { now: "2030-03-01T12:00:00Z".parse().unwrap(), ..World::default() };
+        let now = "2030-03-01T12:00:00Z".parse().unwrap();
+        let mut world = World { now, nodes: NodeModel::new(NAMESPACE), ..World::default() };
         for class in CLASSES {
             world.create("storageclasses", json!({"metadata": {"name": class}, "provisioner": class}));
         }
@@ -228,7 +229,7 @@ impl Run {
 
     /// Returns whether anything has moved.
     async fn step(&mut self) -> bool {
-        let state = |world: &World| (world.version, world.disks.clone(), world.processes.clone());
+        let state = |world: &World| (world.version, world.nodes.clone());
         let (has_acted, before) = (self.act(), state(&self.world()));
         self.operate().await;
         let mut world = self.world();
@@ -296,13 +297,13 @@ impl Run {
             return Ok(());
         }
         world.objects.retain(|kind, _| [SNAPSHOTS, "storageclasses"].contains(&kind.as_str()));
-        (world.outage, world.processes, world.breaches) = Default::default();
+        (world.outage, world.nodes.processes, world.breaches) = Default::default();
         world.create(CLUSTERS, restored(&world, backup, ORIGINAL));
         let mut drill = Run::new(world);
         while drill.step().await && drill.trace.len() < STEPS_MAX {}
         let world = drill.world();
         let serving =
-            world.processes.keys().filter(|pod| world.disk(pod).state() == "serving" && world.disk(pod).has_data);
+            world.nodes.processes.keys().filter(|pod| world.nodes.serves(pod) && world.nodes.disk(pod).has_data);
         if world.get(CLUSTERS, ORIGINAL).unwrap()["spec"]["replicas"] != serving.count() {
             return Err(format!("its restore ends with {}", drill.trace.last().unwrap()));
         }

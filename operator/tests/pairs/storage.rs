@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::nodes::Disk;
+use crate::node_model::Disk;
 use crate::world::{CLAIMS, Outage, POD_PROTECTION, PODS, SNAPSHOTS, VOLUMES, World, is_deleting, name, text, uid};
 
 pub const CLASSES: [&str; 2] = ["slow", "fast"];
@@ -35,7 +35,7 @@ impl World {
             let bound = &volume["spec"]["claimRef"];
             if self.get(CLAIMS, text(&bound["name"])).is_none_or(|claim| uid(&claim) != bound["uid"]) {
                 self.delete(VOLUMES, name(volume));
-                self.disks.remove(name(volume));
+                self.nodes.disks.remove(name(volume));
             }
         }
     }
@@ -51,7 +51,7 @@ impl World {
                 disk = copy.clone();
             }
         }
-        self.disks.insert(volume.clone(), disk);
+        self.nodes.disks.insert(volume.clone(), disk);
         let bound = json!({"namespace": claim["metadata"]["namespace"], "name": name(claim), "uid": uid(claim)});
         self.create(VOLUMES, json!({"metadata": {"name": volume}, "spec": {"claimRef": bound, "persistentVolumeReclaimPolicy": "Delete"}}));
         let status = json!({"phase": "Bound", "capacity": spec["resources"]["requests"]});
@@ -82,7 +82,7 @@ impl World {
 
     fn take(&mut self, snapshot: &Value) {
         let Some(claim) = self.get(CLAIMS, claim_of(snapshot)).filter(|claim| !is_deleting(claim)) else { return };
-        let Some(disk) = self.disks.get(text(&claim["spec"]["volumeName"])).cloned() else { return };
+        let Some(disk) = self.nodes.disks.get(text(&claim["spec"]["volumeName"])).cloned() else { return };
         self.set_finalizer(SNAPSHOTS, name(snapshot), SNAPSHOT_AS_SOURCE, true);
         self.set_finalizer(CLAIMS, name(&claim), CLAIM_AS_SOURCE, true);
         let mut status = json!({"error": {"message": "the quota is used up"}});

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use twox_hash::XxHash3_64;
 
-use crate::nodes::{Mounts, Process};
+use crate::node_model::Mount;
 use crate::world::{
     CLAIMS, KUBELET, Outage, PODS, SECRETS, SETS, World, condition, is_deleting, list, name, number, stem, text, uid,
 };
@@ -74,17 +74,13 @@ impl World {
         // Secrets reach the running pods one by one.
         let mut may_update = self.outage != Some(Outage::SecretUpdates);
         for pod in self.all(PODS) {
-            let (name, is_running) = (name(&pod), self.processes.contains_key(name(&pod)));
+            let (name, is_running) = (name(&pod), self.nodes.processes.contains_key(name(&pod)));
             if is_deleting(&pod) && self.outage != Some(Outage::Termination) {
-                self.processes.remove(name);
+                self.nodes.processes.remove(name);
                 self.set_finalizer(PODS, name, KUBELET, false);
             } else if is_running {
-                if let Some(mounts) = self.mounts(&pod).filter(|new| may_update && *new != self.processes[name].mounts)
-                {
-                    self.mount(name, mounts);
-                    may_update = false;
-                }
-                self.report(&pod, "Ready", self.disk(name).state() == "serving");
+                may_update = may_update && !self.mount(&pod).is_some_and(|mount| self.nodes.mount(name, mount));
+                self.report(&pod, "Ready", self.nodes.serves(name));
             } else if !is_deleting(&pod) {
                 self.start_pod(&pod);
             }
@@ -100,21 +96,24 @@ impl World {
         };
         self.merge(PODS, name, &json!({"spec": {"nodeName": format!("machine-of-{name}")}}));
         self.report(pod, "Ready", false);
-        let Some(mounts) = self.mounts(pod) else { return };
+        let Some(mount) = self.mount(pod) else { return };
         let waiting =
             |reason| json!({"containerStatuses": [{"name": "node", "state": {"waiting": {"reason": reason}}}]});
         let status = if container["image"] == BROKEN {
             waiting("ImagePullBackOff")
-        } else if self.disks[&volume].is_secured && mounts.folder.is_none() {
-            self.require(self.disks[&volume].state() != "serving", || {
+        } else if self.nodes.disks[&volume].is_secured && mount.folder.is_none() {
+            self.require(self.nodes.disks[&volume].state() != "serving", || {
                 format!("{name} was started on closed data without TLS")
             });
             let mut status = waiting("CrashLoopBackOff");
             status["containerStatuses"][0]["lastState"] = json!({"terminated": {"exitCode": 2}});
             status
         } else {
-            let restore = list(&container["env"]).iter().find(|it| it["name"] == "DRIFTKV_RESTORE");
-            self.start_node(name, Process { volume, mounts, is_synced: false }, restore.map(|it| text(&it["value"])));
+            self.version += 1;
+            if let Some(restore) = list(&container["env"]).iter().find(|it| it["name"] == "DRIFTKV_RESTORE") {
+                self.nodes.disks.get_mut(&volume).unwrap().open_as_copy(text(&restore["value"]), self.version);
+            }
+            self.nodes.start(name, &volume, mount);
             // The model has no network, so the name of a pod serves as its address.
             json!({"phase": "Running", "podIP": name})
         };
@@ -131,11 +130,11 @@ impl World {
     }
 
     /// The Secrets of `pod` as they are now. `None`: one is missing.
-    fn mounts(&self, pod: &Value) -> Option<Mounts> {
+    fn mount(&self, pod: &Value) -> Option<Mount> {
         let secret = |suffix| self.secret(&format!("{}-{suffix}", stem(name(pod))));
         let has_folder = list(&pod["spec"]["volumes"]).iter().any(|volume| volume["name"] == FOLDER);
         let folder = if has_folder { Some(secret("node")?) } else { None };
-        Some(Mounts { folder, accepted: secret("admin")?.get("accepted")?.to_owned() })
+        Some(Mount { folder, accepted: secret("admin")?.get("accepted")?.lines().map(str::to_owned).collect() })
     }
 
     pub fn secret(&self, name: &str) -> Option<Files> {

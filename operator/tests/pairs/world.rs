@@ -8,7 +8,8 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use twox_hash::XxHash3_64;
 
-use crate::nodes::{Disk, Process};
+pub use crate::node_model::stem;
+use crate::node_model::{Disk, NodeModel};
 use crate::rules::Memory;
 
 pub const NAMESPACE: &str = "db";
@@ -49,12 +50,9 @@ pub struct World {
     pub version: u64,
     /// By the plural of their kind, and by name.
     pub objects: BTreeMap<String, BTreeMap<String, Arc<Value>>>,
-    /// By the name of their PersistentVolume.
-    pub disks: BTreeMap<String, Disk>,
+    pub nodes: NodeModel,
     /// The content of each snapshot by its UID, with the class of its volume.
     pub copies: BTreeMap<String, (String, Disk)>,
-    /// By the name of their pod.
-    pub processes: BTreeMap<String, Process>,
     pub memory: Memory,
     pub breaches: BTreeSet<String>,
 }
@@ -159,11 +157,6 @@ pub fn is_deleting(object: &Value) -> bool {
 
 pub fn finalizers(object: &Value) -> Vec<&str> {
     list(&object["metadata"]["finalizers"]).iter().map(text).collect()
-}
-
-/// A name without its ordinal: the cluster of a pod, or the backup of a snapshot.
-pub fn stem(name: &str) -> &str {
-    name.rsplit_once('-').unwrap().0
 }
 
 pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {

@@ -106,7 +106,7 @@ async fn objects(plane: &Plane, client: &Client) {
     assert_eq!(look_alone(&site, "b").await.phase, BackupPhase::Failed);
 }
 
-/// The holds of these nodes never end by themselves.
+/// A hold lasts much longer than `run_until` waits, so only the operator can end it here.
 async fn deleted(client: &Client) {
     let site = site(client, "deleted-backup").await;
     ask(&site, "a", "demo", false).await;

@@ -22,8 +22,8 @@ use kube::api::{
 use kube::{Client, Resource, ResourceExt};
 use serde_json::json;
 
+use crate::node_model::Mount;
 use crate::nodes::Nodes;
-use crate::nodes::security::Mount;
 
 /// How long the controllers of Kubernetes may take.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
@@ -177,7 +177,7 @@ impl Machines {
 
     /// Moves all pods one stage further. Returns whether anything moved.
     pub async fn step(&self) -> bool {
-        let mut moved = self.nodes.sync();
+        let mut moved = self.nodes.step();
         let mut pods = self.pods().await;
         let going: Vec<&Pod> = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_some()).collect();
         if !going.is_empty() {
@@ -191,35 +191,33 @@ impl Machines {
         }
         // Secrets reach running pods one by one.
         for pod in pods.iter().filter(|pod| self.nodes.runs(&pod.name_any(), &pod.uid().unwrap_or_default())) {
-            if self.deliver(pod).await == Some(true) {
+            if self.mount(pod).await.is_some_and(|mount| self.nodes.mount(&pod.name_any(), mount)) {
                 return true;
             }
         }
         moved
     }
 
-    /// Gives `pod` its Secrets as they are now. Returns whether they are new to it, or `None` if one is missing.
-    async fn deliver(&self, pod: &Pod) -> Option<bool> {
+    /// The Secrets of `pod` as they are now, or `None` if one is missing.
+    async fn mount(&self, pod: &Pod) -> Option<Mount> {
         if !self.nodes.is_guarded() {
-            return Some(false);
+            return Some(Mount::default());
         }
         let read = async |name| self.api::<Secret>().get_opt(name).await.expect("a Secret").as_ref().map(files);
         let has_folder = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()).any(|it| it.name == FOLDER);
         let folder = if has_folder { Some(read("demo-node").await?) } else { None };
         let accepted = read("demo-admin").await?.get("accepted")?.lines().map(str::to_owned).collect();
-        Some(self.nodes.mount(&pod.name_any(), Mount { folder, accepted }))
+        Some(Mount { folder, accepted })
     }
 
     async fn advance(&self, pod: &Pod) -> bool {
         let (name, uid) = (pod.name_any(), pod.uid().expect("a UID"));
         if !self.nodes.runs(&name, &uid) {
-            if self.deliver(pod).await.is_none() {
-                return false;
-            }
+            let Some(mount) = self.mount(pod).await else { return false };
             self.bind(&name).await;
             let ip = self.next_ip.fetch_add(1, Ordering::Relaxed);
             let ip = format!("10.{}.{}.{}", ip >> 16, (ip >> 8) & 255, ip & 255);
-            self.nodes.start(&name, &uid, &ip);
+            self.nodes.start(&name, &uid, &ip, mount);
             let is_ready = self.nodes.serves(&name);
             if is_ready {
                 self.nodes.set_ready(&name);

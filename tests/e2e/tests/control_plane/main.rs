@@ -17,7 +17,7 @@
 //! - `succession` runs operators as processes that take turns, with `audit`.
 //! - `trials` runs the operator with one fault at one call, and `whole` runs it with its watches.
 //! - `site` is the place of a trial, `share` chooses the calls, and `wire` makes the fault happen.
-//! - `nodes` and `machines` play the nodes and the machines.
+//! - `machines` plays the machines, and `nodes` runs the nodes of `node_model` on them.
 //! - `verdict` says what must hold in the end.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -41,6 +41,8 @@ mod helm;
 mod kept;
 mod machines;
 mod members;
+#[path = "../../../../operator/tests/node_model/mod.rs"]
+mod node_model;
 mod nodes;
 mod plane;
 mod refusals;

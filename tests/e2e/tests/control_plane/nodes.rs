@@ -1,10 +1,7 @@
-//! The nodes of one site, in memory. They answer and refuse like real nodes on their admin ports.
-//! Invariants: a volume keeps its incarnation and layout, whatever happens to pods. A node takes
-//! one first layout, and refuses any other.
+//! Runs the nodes of `node_model` in the pods of one site. Each disk has the name of its pod.
 //! The nodes also judge every write of the operator, and keep each breach of a rule for `verdict`.
 //! Not here: pods and their states on the API server (`machines`).
 
-mod members;
 pub mod security;
 mod volumes;
 
@@ -13,75 +10,62 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use driftkv_operator::controller::nodes::NodeError;
-use driftkv_proto::PEER_PORT;
-use driftkv_proto::v1::{
-    BackupHold, BootstrapReply, BootstrapRequest, HintStatus, Layout, MoveStatus, PeerStatus, StartedWith, StatusReply,
-};
+use driftkv_proto::v1::{BackupHold, Layout, Member};
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use tonic::codegen::http::{Method, Uri};
 
-/// The data of a node, which outlives its pods.
-#[derive(Clone, Debug, Default)]
-pub struct Volume {
-    incarnation: u64,
-    boot: u64,
-    layout: Option<Layout>,
-    bootstraps: u32,
-    is_retired: bool,
-    hold: Option<BackupHold>,
-    /// Whether it is the copy of a backup, and no layout names it yet.
-    is_copy: bool,
-}
+use crate::node_model::{Answer, Disk, Mount, NodeModel};
 
-/// The process in a pod.
+/// A pod in which a node runs.
 #[derive(Clone, Debug)]
 struct Machine {
     uid: String,
     ip: String,
     is_ready: bool,
-    /// Whether the node has compared its data with the others since it started, and nobody owes it
-    /// hints.
-    is_synced: bool,
 }
 
 #[derive(Default)]
 struct State {
-    volumes: BTreeMap<String, Volume>,
+    model: NodeModel,
     machines: BTreeMap<String, Machine>,
     doomed: BTreeSet<String>,
     deletions: Vec<String>,
     image: String,
     breaches: Vec<String>,
     may_sleep: bool,
-    guards: security::Guards,
+    is_guarded: bool,
+    /// The admin tokens that have travelled in clear text.
+    exposed: BTreeSet<String>,
     /// The incarnation on each PersistentVolume that is kept, by the name of its pod.
     kept: BTreeMap<String, u64>,
 }
 
 /// The nodes of one cluster.
 pub struct Nodes {
-    namespace: String,
     state: Mutex<State>,
 }
 
 impl Nodes {
     /// A cluster in this namespace that has no nodes yet.
     pub fn new(namespace: &str) -> Nodes {
-        Nodes { namespace: namespace.to_owned(), state: Mutex::default() }
+        Nodes { state: Mutex::new(State { model: NodeModel::new(namespace), ..State::default() }) }
     }
 
     /// Starts the process of a pod that got a machine.
-    pub fn start(&self, pod: &str, uid: &str, ip: &str) {
+    pub fn start(&self, pod: &str, uid: &str, ip: &str, mount: Mount) {
         let mut state = self.state.lock().unwrap();
-        let fresh = Volume { incarnation: 0x1000 + ordinal(pod), ..Volume::default() };
-        state.volumes.entry(pod.to_owned()).or_insert(fresh).boot += 1;
-        let machine = Machine { uid: uid.to_owned(), ip: ip.to_owned(), is_ready: false, is_synced: false };
-        state.machines.insert(pod.to_owned(), machine);
+        let disk = state.model.disks.entry(pod.to_owned()).or_insert(Disk::new(0x1000 + ordinal(pod)));
+        if disk.is_secured && mount.folder.is_none() {
+            state.breaches.push(format!("{pod} was started on closed data without a folder"));
+        }
+        state.model.start(pod, pod, mount);
+        state.machines.insert(pod.to_owned(), Machine { uid: uid.to_owned(), ip: ip.to_owned(), is_ready: false });
     }
 
     /// How many processes the node of this pod has had.
     pub fn boots(&self, pod: &str) -> u32 {
-        self.state.lock().unwrap().volumes.get(pod).map_or(0, |volume| volume.boot as u32)
+        self.state.lock().unwrap().model.disks.get(pod).map_or(0, |disk| disk.boot as u32)
     }
 
     /// Ends the process of a pod.
@@ -89,6 +73,7 @@ impl Nodes {
         let mut state = self.state.lock().unwrap();
         if state.machines.get(pod).is_some_and(|machine| machine.uid == uid) {
             state.machines.remove(pod);
+            state.model.processes.remove(pod);
         }
     }
 
@@ -99,7 +84,7 @@ impl Nodes {
 
     /// Whether the readiness probe of the pod would succeed.
     pub fn serves(&self, pod: &str) -> bool {
-        self.state.lock().unwrap().volumes.get(pod).is_some_and(|volume| volume.state() == "serving")
+        self.state.lock().unwrap().model.serves(pod)
     }
 
     /// Records that the readiness probe succeeded.
@@ -109,13 +94,47 @@ impl Nodes {
         }
     }
 
-    /// Lets ready nodes compare their data and hand over their hints. Returns whether there was
-    /// anything to do.
-    pub fn sync(&self) -> bool {
-        let mut state = self.state.lock().unwrap();
-        let has_moved = state.move_on();
-        let behind = state.machines.values_mut().filter(|machine| machine.is_ready && !machine.is_synced);
-        behind.map(|machine| machine.is_synced = true).count() > 0 || has_moved
+    /// Takes the nodes one stage further. Returns whether there was anything to do.
+    pub fn step(&self) -> bool {
+        let model = &mut self.state.lock().unwrap().model;
+        let before = model.clone();
+        model.step(now_ms(), true);
+        *model != before
+    }
+
+    /// Gives a pod its copy from a backup of three nodes.
+    pub fn give_copy(&self, pod: &str) {
+        let member = |at: u64| Member { incarnation: 1 + at, name: format!("demo-{at}"), ..Member::default() };
+        let (cluster_id, members) = (vec![7; 16].into(), (0..3).map(member).collect());
+        let mut disk = Disk::new(1 + ordinal(pod));
+        disk.layout = Some(Layout {
+            version: 1_000,
+            cluster_id,
+            partitions: 4,
+            replication_factor: 3,
+            members,
+            ..Layout::default()
+        });
+        (disk.hold, disk.has_data) = (Some(BackupHold { id: 1, until_ms: 0 }), true);
+        disk.open_as_copy("backup", 0x1000 + ordinal(pod));
+        self.state.lock().unwrap().model.disks.insert(pod.to_owned(), disk);
+    }
+
+    /// Allows a StatefulSet without pods, if it keeps their claims.
+    pub fn allow_sleep(&self) {
+        self.state.lock().unwrap().may_sleep = true;
+    }
+
+    /// Gives a pod a new, empty volume.
+    pub fn lose_volume(&self, pod: &str) {
+        self.state.lock().unwrap().model.disks.get_mut(pod).unwrap().wipe();
+    }
+
+    /// How many nodes serve, and how many are under a hold.
+    pub fn census(&self) -> (usize, usize) {
+        let state = self.state.lock().unwrap();
+        let serving = state.model.disks.values().filter(|disk| disk.state() == "serving").count();
+        (serving, state.model.disks.values().filter(|disk| disk.hold.is_some()).count())
     }
 
     /// Starts a new operation, after which all pods should have this image. Forgets earlier
@@ -140,8 +159,8 @@ impl Nodes {
     /// How many bootstraps each volume took, and all cluster ids.
     pub fn formation(&self) -> (Vec<u32>, BTreeSet<Bytes>) {
         let state = self.state.lock().unwrap();
-        let ids = state.volumes.values().filter_map(|volume| Some(volume.layout.as_ref()?.cluster_id.clone()));
-        (state.volumes.values().map(|volume| volume.bootstraps).collect(), ids.collect())
+        let ids = state.model.disks.values().filter_map(|disk| Some(disk.layout.as_ref()?.cluster_id.clone()));
+        (state.model.disks.values().map(|disk| disk.bootstraps).collect(), ids.collect())
     }
 
     /// Judges a request that the operator sends to the API server.
@@ -188,99 +207,30 @@ impl Nodes {
         }
     }
 
-    /// The status that the node at `address` reports.
-    pub fn status(&self, address: &str) -> Result<StatusReply, NodeError> {
-        let state = self.state.lock().unwrap();
-        let (pod, machine, volume) = state.at(address)?;
-        let layout = volume.layout.as_ref();
-        let peer_address = format!("{pod}.demo-nodes.{}.svc:{PEER_PORT}", self.namespace);
-        Ok(StatusReply {
-            incarnation: volume.incarnation,
-            name: pod.to_owned(),
-            version: "test".to_owned(),
-            boot: volume.boot,
-            cluster_id: layout.map(|layout| layout.cluster_id.clone()).unwrap_or_default(),
-            layout_version: layout.map_or(0, |layout| layout.version),
-            state: volume.state().to_owned(),
-            moves: Some(MoveStatus::default()),
-            hold: volume.hold,
-            security: state.guards.status(pod),
-            peers: state.peers(pod, machine),
-            hints: state.hints(pod),
-            started_with: Some(StartedWith { peer_address, ..StartedWith::default() }),
-            ..StatusReply::default()
-        })
-    }
-
-    /// The layout that the node at `address` holds.
-    pub fn layout(&self, address: &str) -> Result<Layout, NodeError> {
-        let state = self.state.lock().unwrap();
-        Ok(state.at(address)?.2.layout.clone().unwrap_or_default())
-    }
-
-    /// Gives the node at `address` its first layout. The same layout again is accepted, any other
-    /// is refused.
-    pub fn bootstrap(&self, address: &str, request: &BootstrapRequest) -> Result<BootstrapReply, NodeError> {
-        let mut state = self.state.lock().unwrap();
-        let pod = state.at(address)?.0.to_owned();
-        let first = first_layout(request);
-        let volume = state.volumes.get_mut(&pod).unwrap();
-        let was_adopted = volume.layout.is_none();
-        match &volume.layout {
-            Some(layout) if *layout != first => {
-                let words = format!("{pod} got a second bootstrap that differs from its first");
-                state.breaches.push(words.clone());
-                return Err(NodeError(words));
-            }
-            Some(_) => {}
-            None => (volume.layout, volume.bootstraps) = (Some(first), volume.bootstraps + 1),
-        }
-        Ok(BootstrapReply { version: 1, was_adopted, ..BootstrapReply::default() })
+    /// Runs `act` with the nodes and the name of the pod at `address`.
+    pub fn at<T>(&self, address: &str, act: impl FnOnce(&mut NodeModel, &str) -> Answer<T>) -> Answer<T> {
+        let State { model, machines, breaches, .. } = &mut *self.state.lock().unwrap();
+        let found = machines.iter().find(|(_, machine)| address.split(':').next() == Some(&machine.ip));
+        let (pod, _) = found.ok_or_else(|| NodeError(format!("{address}: no route to host")))?;
+        let answer = act(model, pod);
+        breaches.append(&mut model.breaches);
+        answer
     }
 }
 
 impl State {
-    fn at(&self, address: &str) -> Result<(&str, &Machine, &Volume), NodeError> {
-        let is_it =
-            |machine: &Machine| address.strip_prefix(machine.ip.as_str()).is_some_and(|rest| rest.starts_with(':'));
-        let found = self.machines.iter().find(|(_, machine)| is_it(machine));
-        let (pod, machine) = found.ok_or_else(|| NodeError(format!("{address}: no route to host")))?;
-        Ok((pod, machine, &self.volumes[pod]))
-    }
-
-    /// What `pod` knows about the other nodes.
-    fn peers(&self, pod: &str, machine: &Machine) -> Vec<PeerStatus> {
-        let Some(layout) = &self.volumes[pod].layout else { return Vec::new() };
-        let others = layout.members.iter().filter(|member| member.name != pod);
-        let peer = |member: &driftkv_proto::v1::Member| {
-            let is_up = self.machines.contains_key(&member.name);
-            PeerStatus {
-                incarnation: member.incarnation,
-                name: member.name.clone(),
-                is_connected: is_up,
-                is_reachable: is_up,
-                rumour: if is_up { "alive" } else { "down" }.to_owned(),
-                anti_entropy_rounds: u64::from(machine.is_synced),
-                boot: self.volumes[&member.name].boot,
-                ..PeerStatus::default()
+    /// Judges the size of a StatefulSet that is applied.
+    fn judge_size(&mut self, set: &Value) {
+        let size = set["spec"]["replicas"].as_u64().unwrap();
+        if self.may_sleep && size == 0 && set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Retain"
+        {
+            return;
+        }
+        for (pod, disk) in self.model.disks.iter().filter(|(pod, _)| ordinal(pod) >= size) {
+            if self.machines.contains_key(pod) && !matches!(disk.state(), "retired" | "empty") {
+                self.breaches.push(format!("pod {pod} was removed while its node was {}", disk.state()));
             }
-        };
-        others.map(peer).collect()
-    }
-
-    /// The hints that `pod` holds for nodes that were away.
-    fn hints(&self, pod: &str) -> Vec<HintStatus> {
-        let owed = self
-            .machines
-            .iter()
-            .filter(|(name, machine)| name.as_str() != pod && machine.is_ready && !machine.is_synced);
-        let hint = |name: &String| HintStatus {
-            target: self.volumes[name].incarnation,
-            name: name.clone(),
-            hints: u64::from(self.volumes[name].boot > 1),
-            ..HintStatus::default()
-        };
-        owed.map(|(name, _)| hint(name)).collect()
+        }
     }
 
     fn judge_deletion(&mut self, pod: &str, body: &Value) {
@@ -292,10 +242,9 @@ impl State {
             return;
         }
         self.deletions.push(pod.to_owned());
-        for other in self.volumes.keys().filter(|other| *other != pod) {
-            let is_well =
-                self.machines.get(other).is_some_and(|m| m.is_ready && m.is_synced && !self.doomed.contains(&m.uid));
-            if !is_well {
+        for other in self.model.disks.keys().filter(|other| *other != pod) {
+            let is_well = self.machines.get(other).is_some_and(|m| m.is_ready && !self.doomed.contains(&m.uid));
+            if !is_well || !self.model.processes[other].is_synced {
                 self.breaches.push(format!("pod {pod} was deleted while {other} was not well"));
             }
         }
@@ -306,20 +255,6 @@ fn ordinal(pod: &str) -> u64 {
     pod.rsplit_once('-').and_then(|(_, ordinal)| ordinal.parse().ok()).unwrap()
 }
 
-fn owners(partitions: u32, copies: u32, members: usize) -> Vec<u32> {
-    (0..partitions).flat_map(|partition| (0..copies).map(move |copy| (partition + copy) % members as u32)).collect()
-}
-
-fn first_layout(request: &BootstrapRequest) -> Layout {
-    let copies = request.replication_factor;
-    Layout {
-        version: 1,
-        cluster_id: request.cluster_id.clone(),
-        partitions: request.partitions,
-        replication_factor: copies,
-        members: request.members.clone(),
-        mode: request.mode,
-        owners: owners(request.partitions, copies, request.members.len()),
-        ..Layout::default()
-    }
+pub fn now_ms() -> u64 {
+    Timestamp::now().as_millisecond().unsigned_abs()
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use driftkv_operator::controller::context::{Context, Guarded};
 use driftkv_operator::controller::error::Error;
+use driftkv_operator::controller::nodes::Speaker;
 use driftkv_operator::controller::reconcile::{on_error, reconcile};
 use driftkv_operator::controller::resources::Defaults;
 use driftkv_operator::crd::KVCluster;
@@ -16,8 +17,9 @@ use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::machines::Machines;
+use crate::node_model::Admin;
 use crate::nodes::Nodes;
-use crate::wire::{Admin, Answers, Call, Fault, Tried, Wire};
+use crate::wire::{Answers, Call, Fault, Tried, Wire};
 
 /// How many passes an operation with a fault may take.
 const PASSES_MAX: usize = 60;
@@ -138,7 +140,8 @@ impl TestCluster {
     fn run(wire: Wire) -> Operator {
         let wire = Arc::new(wire);
         let defaults = Defaults::new(IMAGES[0]);
-        let context = Arc::new(Context::new(wire.client(), Arc::new(Admin::new(&wire)), defaults));
+        let admin = Arc::new(Admin(Arc::clone(&wire), Speaker::default()));
+        let context = Arc::new(Context::new(wire.client(), admin, defaults));
         Operator { wire, context }
     }
 

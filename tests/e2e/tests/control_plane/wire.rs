@@ -12,11 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use driftkv_operator::controller::nodes::{FaultsError, NodeAdmin, NodeError, Speaker};
-use driftkv_proto::v1::{
-    BootstrapReply, BootstrapRequest, EditLayoutReply, EditLayoutRequest, FaultStatus, HoldRequest, Layout,
-    LeadRequest, MeetRequest, RestoreRequest, StatusReply,
-};
+use driftkv_operator::controller::nodes::{NodeError, Speaker};
 use kube::Client;
 use kube::client::Body;
 use serde_json::{Value, json};
@@ -24,7 +20,8 @@ use tokio::sync::Notify;
 use tonic::codegen::http::{Method, Request, Response};
 use tonic::codegen::{Service, StdError};
 
-use crate::nodes::Nodes;
+use crate::node_model::{Answer, Network, NodeModel};
+use crate::nodes::{Nodes, now_ms};
 
 /// What can happen at one call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -254,14 +251,11 @@ impl Wire {
         }
         Ok(Response::from_parts(parts, Body::from(body.to_vec())))
     }
+}
 
-    /// Asks a node. `answer` computes what the node says.
-    async fn ask<T>(
-        &self,
-        question: &str,
-        address: &str,
-        answer: impl Fn() -> Result<T, NodeError>,
-    ) -> Result<T, NodeError> {
+#[tonic::async_trait]
+impl Network for Wire {
+    async fn ask<T>(&self, question: &str, address: &str, answer: impl FnOnce() -> Answer<T> + Send) -> Answer<T> {
         let words = format!("{question} {address}");
         let Some(fault) = self.enter("ADMIN", &words) else { return pending().await };
         match fault {
@@ -277,6 +271,18 @@ impl Wire {
         }
         pending().await
     }
+
+    fn admit(&self, address: &str, speaker: &Speaker, tokens: &[String]) -> Answer<Option<usize>> {
+        self.nodes.admit(address, speaker, tokens)
+    }
+
+    fn at<T>(&self, address: &str, act: impl FnOnce(&mut NodeModel, &str) -> Answer<T>) -> Answer<T> {
+        self.nodes.at(address, act)
+    }
+
+    fn now_ms(&self) -> u64 {
+        now_ms()
+    }
 }
 
 fn refusal(code: u16) -> Response<Body> {
@@ -287,91 +293,6 @@ fn refusal(code: u16) -> Response<Body> {
     let response =
         Response::builder().status(code).header("content-type", "application/json").header("retry-after", "1");
     response.body(Body::from(status.to_string().into_bytes())).unwrap()
-}
-
-/// Gives the operator access to nodes through the wire.
-pub struct Admin(Arc<Wire>, Speaker);
-
-impl Admin {
-    pub fn new(wire: &Arc<Wire>) -> Admin {
-        Admin(Arc::clone(wire), Speaker::default())
-    }
-
-    /// Asks a node, if it lets the speaker in.
-    async fn ask<T>(
-        &self,
-        question: &str,
-        address: &str,
-        answer: impl Fn() -> Result<T, NodeError>,
-    ) -> Result<T, NodeError> {
-        let Admin(wire, speaker) = self;
-        let answer = || {
-            let age = wire.nodes.admit(address, speaker, speaker.tokens.all())?;
-            speaker.note_accepted(age.ok_or_else(|| NodeError(format!("{address}: the token is refused")))?);
-            answer()
-        };
-        wire.ask(question, address, answer).await
-    }
-}
-
-#[tonic::async_trait]
-impl NodeAdmin for Admin {
-    fn spoken_to_by(&self, speaker: &Speaker) -> Arc<dyn NodeAdmin> {
-        Arc::new(Admin(Arc::clone(&self.0), speaker.clone()))
-    }
-
-    async fn status(&self, address: &str) -> Result<StatusReply, NodeError> {
-        self.ask("status", address, || self.0.nodes.status(address)).await
-    }
-
-    async fn refuses(&self, address: &str, token: &str) -> bool {
-        self.0.ask("refuses", address, || self.0.nodes.admit(address, &self.1, &[token.to_owned()])).await == Ok(None)
-    }
-
-    async fn layout(&self, address: &str) -> Result<Layout, NodeError> {
-        self.ask("layout", address, || self.0.nodes.layout(address)).await
-    }
-
-    async fn bootstrap(&self, address: &str, request: BootstrapRequest) -> Result<BootstrapReply, NodeError> {
-        self.ask("bootstrap", address, || self.0.nodes.bootstrap(address, &request)).await
-    }
-
-    async fn edit_layout(&self, address: &str, request: EditLayoutRequest) -> Result<EditLayoutReply, NodeError> {
-        self.ask("edit_layout", address, || self.0.nodes.edit_layout(address, &request)).await
-    }
-
-    async fn lead(&self, address: &str, _: LeadRequest) -> Result<EditLayoutReply, NodeError> {
-        Err(NodeError(format!("{address}: this cluster has no leader")))
-    }
-
-    async fn meet(&self, address: &str, _: MeetRequest) -> Result<(), NodeError> {
-        Err(NodeError(format!("{address}: no node of this cluster has moved")))
-    }
-
-    async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError> {
-        self.ask("start_anew", address, || self.0.nodes.start_anew(address, incarnation)).await
-    }
-
-    async fn hold(&self, address: &str, request: HoldRequest) -> Result<(), NodeError> {
-        self.ask("hold", address, || self.0.nodes.hold(address, request)).await
-    }
-
-    async fn restore(&self, address: &str, request: RestoreRequest) -> Result<(), NodeError> {
-        self.ask("restore", address, || self.0.nodes.restore(address, &request)).await
-    }
-
-    // No KVCluster here has an experiment, so every call about faults is a mistake.
-    async fn faults(&self, address: &str) -> Result<FaultStatus, FaultsError> {
-        Err(FaultsError::Refused(format!("{address}: no experiment was asked for")))
-    }
-
-    async fn apply_faults(&self, address: &str, _: &str, _: u64) -> Result<FaultStatus, FaultsError> {
-        self.faults(address).await
-    }
-
-    async fn clear_faults(&self, address: &str, _: &str) -> Result<(), FaultsError> {
-        self.faults(address).await.map(drop)
-    }
 }
 
 /// Makes the wire usable as the service of a `kube::Client`.

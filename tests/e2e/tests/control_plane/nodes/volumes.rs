@@ -9,7 +9,7 @@ impl State {
     /// A volume may lose the policy `Retain` only when another one has all data of its node.
     pub(super) fn judge_policy(&mut self, volume: &str, patch: &Value) {
         let (pod, _) = volume.split_once('.').unwrap();
-        let now = &self.volumes[pod];
+        let now = &self.model.disks[pod];
         if patch["spec"]["persistentVolumeReclaimPolicy"] == "Retain" {
             self.kept.insert(pod.to_owned(), now.incarnation);
             return;
@@ -23,7 +23,7 @@ impl State {
     /// Whether this deletion names the UID of a claim whose volume is the only one that is kept.
     pub(super) fn is_kept(&self, path: &str, deletion: &Value) -> bool {
         let Some((_, pod)) = path.split_once("/persistentvolumeclaims/data-") else { return false };
-        let has_the_data = self.kept.get(pod) == Some(&self.volumes[pod].incarnation);
+        let has_the_data = self.kept.get(pod) == Some(&self.model.disks[pod].incarnation);
         has_the_data && self.kept.len() == 1 && deletion["preconditions"]["uid"].is_string()
     }
 }

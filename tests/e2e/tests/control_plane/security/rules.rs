@@ -11,7 +11,8 @@ use kube::api::ListParams;
 
 use super::secured;
 use crate::machines::files;
-use crate::nodes::security::{Mount, access, reaches};
+use crate::node_model::{Mount, access};
+use crate::nodes::security::reaches;
 use crate::site::TestCluster;
 use crate::storage::api_of;
 
