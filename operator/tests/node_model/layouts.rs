@@ -81,7 +81,8 @@ impl NodeModel {
         let layout = self.layout(pod);
         let copies: Vec<_> = request.members.iter().filter(|node| node.restored_from != 0).collect();
         let is_whole = layout.members.iter().all(|old| copies.iter().any(|copy| copy.restored_from == old.incarnation));
-        self.require(is_whole != request.accept_loss, format!("a restore is wrong about its loss: {request:?}"))?;
+        let is_sound = is_whole != request.accept_loss && (is_whole || self.may_accept_loss);
+        self.require(is_sound, format!("a restore is wrong about its loss: {request:?}"))?;
         ensure(copies.iter().all(|copy| copy.hold != 0 && copy.hold == copies[0].hold), "the copies lack one hold")?;
         let members = request.members.iter().filter_map(|node| node.member.clone()).collect();
         self.spread(pod, &next(Layout { members, ..layout }));

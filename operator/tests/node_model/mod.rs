@@ -27,6 +27,8 @@ pub struct NodeModel {
     pub disks: BTreeMap<String, Disk>,
     /// By the name of their pod.
     pub processes: BTreeMap<String, Process>,
+    /// Whether a user of the suite ever consents to a restore that lacks a copy.
+    pub may_accept_loss: bool,
     /// The requests that the operator should never have sent. The suite takes them after each call.
     pub breaches: Vec<String>,
 }

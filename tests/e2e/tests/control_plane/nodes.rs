@@ -49,7 +49,8 @@ pub struct Nodes {
 impl Nodes {
     /// A cluster in this namespace that has no nodes yet.
     pub fn new(namespace: &str) -> Nodes {
-        Nodes { state: Mutex::new(State { model: NodeModel::new(namespace), ..State::default() }) }
+        let model = NodeModel { may_accept_loss: true, ..NodeModel::new(namespace) };
+        Nodes { state: Mutex::new(State { model, ..State::default() }) }
     }
 
     /// Starts the process of a pod that got a machine.
