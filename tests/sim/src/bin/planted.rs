@@ -196,17 +196,17 @@ const REGIONS: &[(Bug, Invariant)] = &[
     (Bug::MergeNeedsOneCopy, Invariant::RepliesAreDurable),
     (Bug::ForeignContextRefused, Invariant::ContextsStayValid),
     // These show that runs with regions also check the rules of one cluster.
-    (Bug::AnswersCountedTwice, Invariant::RepliesAreDurable),
+    (Bug::EffectBeforeSync, Invariant::RepliesAreDurable),
     (Bug::FallbackCountsAsPrimary, Invariant::HonestQuorums),
     (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue),
     (Bug::CoversUnseen, Invariant::UnseenSiblingsStay),
     (Bug::SwapBeforeCopy, Invariant::CopiesAreKept),
-    (Bug::ReadGoesBySetting, Invariant::LastWriteWins),
-    (Bug::RedisReadWithoutOwner, Invariant::OwnersAnswer),
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 92] = [
+const SCRIPTED: [(Bug, Invariant, &str); 94] = [
+    (Bug::ReadGoesBySetting, Invariant::LastWriteWins, "a_region_keeps_siblings_again_after_a_conflict_of_times"),
+    (Bug::RedisReadWithoutOwner, Invariant::OwnersAnswer, "only_a_fallback_hears_a_read_of_a_shared_redis_key"),
     (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, "a_disk_is_lost_while_a_row_names_all_members"),
     (Bug::HaltedNodeSpins, Invariant::WakesAreTimely, "a_node_halts_while_its_disk_stalls"),
     (Bug::NoWakeForDeadlines, Invariant::WakesAreTimely, "a_get_ends_at_its_deadline"),
