@@ -44,8 +44,10 @@ impl Questions {
                 (!has_read_all, "reports a copy for which it has not read all sources")
             }
             Message::FenceAnswer { is_behind: false, .. } => {
+                // A newcomer may answer in the very batch in which it adopts its first layout.
+                let first = || facts.layouts.values().find(|layout| layout.member(incarnation(from)).is_some());
                 // In a cluster of two, no third member could remember anything of the asker.
-                let has_witnesses = facts.layout_of(from).is_none_or(|layout| layout.members.len() > 2);
+                let has_witnesses = facts.layout_of(from).or_else(first).is_none_or(|layout| layout.members.len() > 2);
                 (has_witnesses && !facts.is_founder(from) && !self.taught.contains(&from), "vouches without any memory")
             }
             _ => return None,

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use driftkv_core::causality::State;
+use driftkv_core::causality::{Kind, State};
 use driftkv_core::decode_forwarded_outcome;
 use driftkv_core::effect::{Achieved, Failure, Get, Input, Intent, Put, ReadMode, Reply, Request};
 use driftkv_core::id::Key;
@@ -152,9 +152,10 @@ fn check_put(node: usize, put: &Put, achieved: &Achieved, facts: &Facts) -> Opti
     let is_reaped = |reaped: &State| facts.mints_of(&put.key, put.request).any(|(dot, _)| reaped.knows(dot));
     let is_backed = achieved.primaries <= primaries && achieved.fallbacks <= fallbacks
         || facts.reaped.get(&put.key).is_some_and(is_reaped);
-    // A put that replaces what it finds may have read a sloppy quorum before.
-    let may_have_read =
-        facts.config.sloppy && matches!(put.write.intent(), Some(Intent::CreateOnly | Intent::OverwriteAll));
+    // A put that replaces what it finds may have read a sloppy quorum before. Each does that if the last write wins.
+    let replaces = matches!(put.write.intent(), Some(Intent::CreateOnly | Intent::OverwriteAll))
+        || facts.mints_of(&put.key, put.request).any(|(_, mint)| matches!(mint.payload.kind, Kind::Timed(_)));
+    let may_have_read = facts.config.sloppy && replaces;
     let is_strict = achieved.primaries >= w && (achieved.is_strict || !may_have_read);
     (!is_backed || counted(achieved, facts) < w || achieved.is_strict != is_strict).then(|| {
         let number = put.request.0 >> 64;

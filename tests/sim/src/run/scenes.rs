@@ -21,7 +21,8 @@ mod reaping;
 mod timers;
 
 fn all() -> impl Iterator<Item = &'static Scene> {
-    let of_modes = [maps::scenes::SCENES, redis::scenes::SCENES, regions::scenes::SCENES];
+    let of_modes =
+        [maps::scenes::SCENES, redis::scenes::SCENES, regions::scenes::SCENES, regions::scenes::local::SCENES];
     of_modes.into_iter().chain([disks::SCENES, reaping::SCENES, timers::SCENES]).flatten()
 }
 

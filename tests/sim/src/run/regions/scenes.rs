@@ -1,8 +1,8 @@
 //! Scripts for the rules between regions that random runs seldom need. Each ends like a random run, and is judged alike.
 
 mod busy;
+pub(in crate::run) mod local;
 
-use driftkv_core::buckets::Conflicts;
 use driftkv_core::causality::State;
 use driftkv_core::effect::{AdminRequest, Failure, Put, RegionWait, Write};
 use driftkv_core::id::Key;
@@ -41,8 +41,6 @@ scenes! {
     a_pending_key_is_damaged: Regions(ONE, ONE),
     a_lost_region_has_reached_only_one_other: Regions(ONE, ONE, ONE),
     a_retry_is_cancelled_in_the_region_of_its_first_attempt: Regions(ONE, ONE),
-    a_region_keeps_siblings_again_after_a_conflict_of_times: Regions(ONE, ONE),
-    only_a_fallback_hears_a_read_of_a_shared_redis_key: Regions((2, 1), ONE),
     a_delete_is_held_up: Regions(ONE, ONE),
     two_full_regions_refuse_each_others_keys: Regions(ONE, ONE),
     an_old_state_arrives_after_the_reaping: Regions(ONE, ONE),
@@ -248,31 +246,6 @@ fn a_retry_is_cancelled_in_the_region_of_its_first_attempt(stage: &mut Stage) {
     stage.add(0, RETRIED);
     stage.rest();
     stage.write_shared(1, (Put { is_retry: true, ..put }, adds));
-}
-
-/// The setting decides how a value is written, and not how it is read.
-fn a_region_keeps_siblings_again_after_a_conflict_of_times(stage: &mut Stage) {
-    let restart_with = |stage: &mut Stage, node: usize, conflicts| {
-        stage.world.clusters[node].region.conflicts = conflicts;
-        stage.world.restart(node);
-        stage.rest();
-    };
-    (0..2).for_each(|node| restart_with(stage, node, Conflicts::LastWriteWins));
-    stage.world.cut_regions(0, 1, Cut::Broken);
-    (0..2).for_each(|node| stage.put_shared(node, &plain()));
-    restart_with(stage, 0, Conflicts::default());
-    let is_read = matches!(stage.read_some(0, &plain(), 1), Some(Ok(_)));
-    let has_both = stage.world.state(0, &plain()).dots().count() == 2;
-    stage.expect(Invariant::EveryRequestEnds, is_read && has_both, "a record with both values is read");
-}
-
-fn only_a_fallback_hears_a_read_of_a_shared_redis_key(stage: &mut Stage) {
-    let key = shared_keys()[3].clone();
-    let fallback = 1 - stage.world.owners(0, &key)[0];
-    stage.world.isolate(fallback, Cut::Broken);
-    stage.wait(20);
-    let is_refused = matches!(stage.read_some(fallback, &key, 1), Some(Err(_)));
-    stage.expect(Invariant::EveryRequestEnds, is_refused, "the read fails");
 }
 
 /// Meanwhile the other region adds a sibling, and sends it together with the deleted value.
