@@ -93,7 +93,8 @@ pub enum Invariant {
     /// A transaction replies as one Redis server would. Without faults, that holds for all of them together, and no
     /// outcome is unknown (`redis.rs`, `run/redis/history.rs`).
     RepliesAreExact,
-    /// Once the faults have ended, all regions link, hold the same shared states, and reap them (`run/regions/ending.rs`).
+    /// Once the faults have ended, all regions link, hold the same shared states, and reap them
+    /// (`run/regions/ending.rs`).
     RegionsConverge,
     /// No other region hears of a key whose bucket is not shared (`regions.rs`).
     OnlySharedKeysLeave,

@@ -1,6 +1,6 @@
-//! A scene is a script for a rule that random runs seldom need, or for a case in which a run has once failed. It asserts
-//! that its case has happened, and is judged like a random run. The scenes of maps, Redis keys and regions lie beside
-//! their runs.
+//! A scene is a script for a rule that random runs seldom need, or for a case in which a run has once failed.
+//! It asserts that its case has happened, and is judged like a random run.
+//! The scenes of maps, Redis keys and regions lie beside their runs.
 
 use super::stage::{Set, Stage};
 use super::{Options, Outcome, maps, redis, regions};

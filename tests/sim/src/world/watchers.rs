@@ -21,6 +21,8 @@ const LOOK_MS: u64 = 10;
 const WAIT_MS_MAX: u32 = 1_500;
 /// How long a client waits for an answer beyond its wait. Two reads fit into that.
 const PATIENCE_MS: u64 = 6_500;
+/// How soon a watcher must learn what regions have agreed on. None of its reads waits for a leader.
+const LEARN_ACROSS_REGIONS_MS: u64 = 8_000;
 /// The tokens of watches lie above those of all other honest clients.
 const FIRST_TOKEN: u64 = 1 << 24;
 
@@ -168,7 +170,7 @@ impl World {
             return;
         }
         self.align_clocks();
-        let until = self.now.plus(3 * PATIENCE_MS);
+        let until = self.now.plus(if self.has_regions() { LEARN_ACROSS_REGIONS_MS } else { 3 * PATIENCE_MS });
         for at in 0..self.watchers.all.len() {
             while self.is_sound() {
                 let shown = self.strict_get(self.watchers.all[at].get.key.clone(), until);

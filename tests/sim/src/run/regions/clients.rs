@@ -188,7 +188,7 @@ impl Clients {
             let get =
                 Get { key: key.clone(), mode, max_age_ms: 0, r: world.rng.random_range(0..=copies), timeout_ms: 0 };
             let token = self.writer.ask(world, node, Request::Get(get));
-            // A restored copy has the id of its original, which would take its context for a key that they do not share.
+            // A restored copy has the id of its original, which would take its context even for a local key.
             if key != local_key() || !world.judge_of(node).was_restored() {
                 self.errands.insert(token, Errand::KeepContext(key));
             }
