@@ -178,7 +178,12 @@ def test_a_cancelled_task_ends_its_call_and_the_watch_goes_on_from_there(node: N
 def test_ctrl_c_ends_the_call_of_a_watch(node: Node) -> None:
     program = """
         import signal, sys
-        signal.signal(signal.SIGINT, signal.default_int_handler)
+        # The node sees the call before gRPC has returned it, and until then nobody can cancel it.
+        def interrupt_the_wait(number, frame):
+            if frame.f_code.co_name == 'sleep':
+                signal.signal(number, lambda *_: None)
+                raise KeyboardInterrupt
+        signal.signal(signal.SIGINT, interrupt_the_wait)
         watch = driftkv.connect(**NODE).bucket().counter('k').watch()
         try:
             list(watch)
@@ -188,8 +193,13 @@ def test_ctrl_c_ends_the_call_of_a_watch(node: Node) -> None:
     """
     process = start(node, program)
     node.await_watches(1)
-    process.send_signal(signal.SIGINT)
-    node.await_watches(0)
+
+    def is_cancelled() -> bool:
+        if node.watches:
+            process.send_signal(signal.SIGINT)
+        return not node.watches
+
+    eventually("the call ends", is_cancelled)
     node.change()
     assert finish(process) == ("1\n", "", 0)
 
