@@ -21,9 +21,9 @@ mod reaping;
 mod timers;
 
 fn all() -> impl Iterator<Item = &'static Scene> {
-    let of_modes =
-        [maps::scenes::SCENES, redis::scenes::SCENES, regions::scenes::SCENES, regions::scenes::local::SCENES];
-    of_modes.into_iter().chain([disks::SCENES, reaping::SCENES, timers::SCENES]).flatten()
+    let of_modes = [maps::scenes::SCENES, redis::scenes::SCENES];
+    let of_regions = [regions::scenes::SCENES, regions::scenes::local::SCENES, regions::scenes::parted::SCENES];
+    of_modes.into_iter().chain(of_regions).chain([disks::SCENES, reaping::SCENES, timers::SCENES]).flatten()
 }
 
 /// The names of all scenes.
