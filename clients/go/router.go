@@ -271,7 +271,7 @@ func (r *router) isAt(ctx context.Context, m *member, n *node) bool {
 	for began := time.Now(); ctx.Err() == nil && time.Since(began) < connectTimeout; {
 		reply, failure := r.ask(ctx, n)
 		if failure == nil || !failure.wasUnsent || !failure.hasExpired() {
-			return failure == nil && string(reply.ClusterId) == m.clusterID && reply.AnsweredBy == m.name
+			return failure == nil && string(reply.ClusterId) == m.clusterID && reply.AnsweredBy == m.name && !reply.IsCutOff
 		}
 		// Requests no longer save time for this node. Its pod may have a new address by now.
 		m.awaitsProbe.Store(false)

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use driftkv_core::effect::{AdminReply, AdminRequest, Failure, RegionInput, Reply, Request, Watch, Watched};
+use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Health, RegionInput, Reply, Request, Watch, Watched};
 use driftkv_core::id::{CommitNo, Incarnation, Process};
 use driftkv_core::message::{Envelope, RegionCall};
 use driftkv_core::time::Time;
@@ -239,6 +239,7 @@ pub struct Handle {
     admission: Admission,
     clients: Clients,
     layout_version: Arc<AtomicU64>,
+    health: watch::Sender<Health>,
     liveness: Liveness,
     syncing: Liveness,
     volume: Volume,
@@ -251,6 +252,7 @@ pub struct Inbox {
     jobs: mpsc::Receiver<Job>,
     serving: watch::Sender<bool>,
     layout_version: Arc<AtomicU64>,
+    health: watch::Sender<Health>,
     liveness: Liveness,
     syncing: Liveness,
     volume: Volume,
@@ -274,14 +276,18 @@ impl Handle {
             admission: Admission::new(in_flight_max.min(JOBS_MAX - JOBS_FOR_PEERS)),
             clients: Clients::default(),
             layout_version: Arc::default(),
+            health: watch::Sender::default(),
             liveness: Liveness::default(),
             syncing: Liveness::default(),
             volume: Volume::default(),
             monitor: Monitor::default(),
             metrics: Metrics::default(),
         };
-        let Handle { layout_version, liveness, syncing, volume, monitor, metrics, .. } = handle.clone();
-        (handle, Inbox { jobs: inbox, serving: state, layout_version, liveness, syncing, volume, monitor, metrics })
+        let Handle { layout_version, health, liveness, syncing, volume, monitor, metrics, .. } = handle.clone();
+        (
+            handle,
+            Inbox { jobs: inbox, serving: state, layout_version, health, liveness, syncing, volume, monitor, metrics },
+        )
     }
 
     /// Hands over a client's request without waiting.
@@ -352,6 +358,11 @@ impl Handle {
     /// The version of the layout that the node goes by, or 0 without one.
     pub fn layout_version(&self) -> u64 {
         self.layout_version.load(Ordering::Relaxed)
+    }
+
+    /// How well the node can work. This needs no answer of the engine.
+    pub fn health(&self) -> Health {
+        *self.health.borrow()
     }
 
     /// How many jobs wait for the engine.

@@ -6,6 +6,7 @@
 use driftkv_core::effect::Event;
 use driftkv_core::id::Incarnation;
 use driftkv_user_io::terminal::has_colours;
+use driftkv_wire::health::to_wire;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 
@@ -61,6 +62,10 @@ pub fn event(event: Event, name: impl Fn(Incarnation) -> String) {
         Event::PeerUp(peer) => tracing::info!(peer = name(peer), "peer is up, says the gossip"),
         Event::PeerDown(peer) => tracing::warn!(peer = name(peer), "peer is down, says the gossip"),
         Event::PeerSuspected(peer) => tracing::warn!(peer = name(peer), "peer missed a deadline; others are asked"),
+        Event::HealthChanged(health) if health.is_sick() => {
+            tracing::warn!(health = to_wire(health).word(), "this node is sick, so healthier ones get its jobs");
+        }
+        Event::HealthChanged(health) => tracing::info!(health = to_wire(health).word(), "this node can work"),
         Event::FencePassed => tracing::info!("a majority knows no newer state of this disk: serving"),
         Event::LayoutAdopted(version) => tracing::info!(version, "layout adopted"),
         Event::Retired => tracing::warn!("this node has left its cluster for good, and may be switched off"),

@@ -14,6 +14,7 @@ pub mod client;
 pub mod error;
 #[cfg(feature = "faults")]
 pub mod faults;
+mod health;
 pub mod listen;
 mod opening;
 #[cfg(feature = "grpc")]

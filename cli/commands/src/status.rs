@@ -20,6 +20,7 @@ use crate::style::{self, Paint, bytes, count, hex, one_line};
 use crate::{leader, region};
 
 mod divergence;
+mod health;
 mod limits;
 mod members;
 mod reaping;
@@ -224,8 +225,15 @@ fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> Stri
     for failure in answers.iter().filter_map(|(_, answer)| answer.as_ref().err()).map(Failure::from) {
         out += &format!("{}\n", paint.red(&wrapped(&failure.message, width)));
     }
-    let lines =
-        [full(&known), store::aside(&known), store::damage(&known), indexes(&known), away(&known), hints(&known)];
+    let lines = [
+        full(&known),
+        store::aside(&known),
+        store::damage(&known),
+        indexes(&known),
+        health::lines(&known),
+        away(&known),
+        hints(&known),
+    ];
     for line in lines.concat().into_iter().chain(redis::refusals(&known)) {
         out += &format!("{}\n", paint.yellow(&wrapped(&line, width)));
     }
@@ -368,7 +376,7 @@ fn node_json(status: &StatusReply) -> Value {
     let peers = status.peers.iter().map(|peer| {
         json!({
             "name": peer.name, "isConnected": peer.is_connected, "isReachable": peer.is_reachable,
-            "rumour": peer.rumour, "missedDeadlines": peer.missed_deadlines,
+            "health": peer.health().word(), "rumour": peer.rumour, "missedDeadlines": peer.missed_deadlines,
             "antiEntropyRounds": peer.anti_entropy_rounds,
         })
     });
@@ -389,6 +397,7 @@ fn node_json(status: &StatusReply) -> Value {
     let hold = status.hold.map(|hold| json!({ "id": format!("{:016x}", hold.id), "untilMs": hold.until_ms }));
     json!({
         "name": status.name, "zone": status.zone, "version": status.version, "state": status.state,
+        "health": status.health().word(),
         "incarnation": format!("{:016x}", status.incarnation), "clusterId": hex(&status.cluster_id),
         "layoutVersion": status.layout_version, "boot": status.boot, "syncedCommit": status.synced_commit,
         "keys": status.keys, "partitionsOwned": status.partitions_owned, "partitionsBuilt": status.partitions_built,

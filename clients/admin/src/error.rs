@@ -9,6 +9,7 @@ use bytes::Bytes;
 use driftkv_client::{KvError, NodeState};
 use driftkv_proto::Opening;
 use driftkv_proto::error::from_status;
+use driftkv_proto::v1::Health;
 use tonic::{Code, Status};
 
 /// A failure of one question, or of a step that asks many nodes. Nothing was changed, unless the
@@ -84,6 +85,11 @@ impl Error {
         let Error::Call { status, .. } = self else { return None };
         Opening::in_error(status.message())
     }
+
+    /// Whether the node has said that its disk is stalled.
+    pub fn is_stall(&self) -> bool {
+        matches!(self, Error::Call { status, .. } if status.message().starts_with(Health::STALLED_ERROR))
+    }
 }
 
 fn call_sentence(node: &str, status: &Status) -> String {
@@ -96,6 +102,7 @@ fn call_sentence(node: &str, status: &Status) -> String {
         | Code::NotFound
         | Code::ResourceExhausted
         | Code::Aborted => format!("{node} refuses: {}", status.message()),
+        _ if status.message().starts_with(Health::STALLED_ERROR) => format!("{node}: {}", status.message()),
         _ => format!("{node}: {}", from_status(status, false)),
     }
 }

@@ -105,6 +105,7 @@ pub fn unanswered<T>(answer: &Result<T, Error>) -> &'static str {
         Some(Opening::UnderWay(_)) => "opening",
         Some(Opening::CannotConvert(_)) => "stuck",
         None if answer.as_ref().err().and_then(Refusal::of_admin).is_some() => "refused",
+        None if answer.as_ref().is_err_and(Error::is_stall) => "stalled",
         None => "no answer",
     }
 }

@@ -123,12 +123,14 @@ impl View {
     pub async fn propose(&self, mut request: EditLayoutRequest) -> Result<EditLayoutReply, Error> {
         let stays = |(_, status): &&Node| !request.lost.contains(&status.incarnation);
         let rank = |(_, status): &&Node| {
-            let reached = status.peers.iter().filter(|peer| peer.is_connected).count();
+            // The links of a node may stay open although nothing passes them.
+            let reached = status.peers.iter().filter(|peer| peer.is_reachable).count();
             // A member judges a loss by its own W. While that differs, the one with the most to lose must judge.
             let risks_most = !request.lost.is_empty()
                 && !request.accept_loss
                 && status.settings.get("--write-quorum").is_some_and(|w| w == "1");
-            (status.layout_version >= self.layout.decided, risks_most, reached, status.partitions_owned)
+            let is_current = status.layout_version >= self.layout.decided;
+            (is_current, risks_most, reached, !status.health().is_sick(), status.partitions_owned)
         };
         let Some((node, status)) = self.serving().filter(stays).max_by_key(rank) else {
             let states = self.nodes.iter().map(|(node, status)| (node.name.clone(), status.state()));

@@ -520,6 +520,7 @@ type RingReply struct {
 	Owners        []uint32 `protobuf:"varint,6,rep,packed,name=owners,proto3" json:"owners,omitempty"`
 	Leader        string   `protobuf:"bytes,7,opt,name=leader,proto3" json:"leader,omitempty"`                                      // the name of the node that takes all writes; empty in leaderless clusters
 	AnsweredBy    string   `protobuf:"bytes,8,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"`            // the name of the node that sent this reply
+	IsCutOff      bool     `protobuf:"varint,10,opt,name=is_cut_off,json=isCutOff,proto3" json:"is_cut_off,omitempty"`              // that node reaches too few others for a quorum, so requests should go elsewhere
 	LastWriteWins []string `protobuf:"bytes,9,rep,name=last_write_wins,json=lastWriteWins,proto3" json:"last_write_wins,omitempty"` // the buckets with that setting on this node, if the caller may read them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -609,6 +610,13 @@ func (x *RingReply) GetAnsweredBy() string {
 		return x.AnsweredBy
 	}
 	return ""
+}
+
+func (x *RingReply) GetIsCutOff() bool {
+	if x != nil {
+		return x.IsCutOff
+	}
+	return false
 }
 
 func (x *RingReply) GetLastWriteWins() []string {
@@ -2774,7 +2782,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"is_changed\x18\x03 \x01(\bR\tisChanged\x12\x1a\n" +
 	"\bbookmark\x18\x04 \x01(\fR\bbookmarkB\x06\n" +
 	"\x04read\"\r\n" +
-	"\vRingRequest\"\xb8\x02\n" +
+	"\vRingRequest\"\xd6\x02\n" +
 	"\tRingReply\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
@@ -2787,7 +2795,10 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x06owners\x18\x06 \x03(\rR\x06owners\x12\x16\n" +
 	"\x06leader\x18\a \x01(\tR\x06leader\x12\x1f\n" +
 	"\vanswered_by\x18\b \x01(\tR\n" +
-	"answeredBy\x12&\n" +
+	"answeredBy\x12\x1c\n" +
+	"\n" +
+	"is_cut_off\x18\n" +
+	" \x01(\bR\bisCutOff\x12&\n" +
 	"\x0flast_write_wins\x18\t \x03(\tR\rlastWriteWins\"L\n" +
 	"\bRingNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +

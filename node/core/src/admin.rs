@@ -11,7 +11,9 @@ use crate::data::index::{positions, walk};
 use crate::data::tree::partition_range;
 use crate::node::Node;
 use crate::serve::replica::{Loaded, load};
-use crate::shared::effect::{AdminReply, AdminRequest, Effect, Inspected, NodeState, PartitionDigest, Peeked, Status};
+use crate::shared::effect::{
+    AdminReply, AdminRequest, Effect, Health, Inspected, NodeState, PartitionDigest, Peeked, Status,
+};
 use crate::shared::outbox::Release;
 
 /// From how many entries the size of a record is estimated.
@@ -60,6 +62,11 @@ impl Node {
             AdminRequest::List(list) => return self.listings.start(store, &mut self.shared, token, list),
             AdminRequest::WaitForRegions(wait) => {
                 self.regions.wait(&mut self.shared, token, &wait);
+                return Ok(());
+            }
+            // A status may show only what is synced, so it would never leave.
+            AdminRequest::Status if self.shared.health() == Health::Stalled => {
+                self.shared.outbox.push(Release::Now, Effect::AdminReply { token, reply: AdminReply::Stalled });
                 return Ok(());
             }
             AdminRequest::Status => {
@@ -139,7 +146,12 @@ impl Node {
             leads: self.lead.leads(&self.shared),
             age_ms: self.lead.age_ms(&self.shared),
             state,
-            peers: self.shared.peers.statuses(self.shared.layout.as_ref(), self.antientropy.completed()),
+            health: self.shared.health(),
+            peers: self.shared.peers.statuses(
+                self.shared.layout.as_ref(),
+                &self.shared.monitor,
+                self.antientropy.completed(),
+            ),
             hints: self.hints.iter().collect(),
             partitions_owned: owned,
             partitions_built: self.digests().filter(|digest| digest.is_built).count() as u32,

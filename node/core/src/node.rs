@@ -26,6 +26,7 @@ mod operations;
 mod reads;
 mod reaping;
 mod rebalancing;
+mod requests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -48,10 +49,10 @@ use crate::placement::membership::Membership;
 use crate::repair::antientropy::AntiEntropy;
 use crate::repair::healing::Healing;
 use crate::repair::hints::Hints;
-use crate::repair::reap::{Reaping, Waiting};
+use crate::repair::reap::Reaping;
 use crate::repair::regions::Regions;
 use crate::serve::admission::DiskAdmission;
-use crate::serve::coordinator::{FetchOp, Forwards, PutOp, expired};
+use crate::serve::coordinator::{FetchOp, Forwards, PutOp};
 use crate::serve::handover::Handover;
 use crate::serve::hedge::Hedge;
 use crate::serve::lead::{self, Lead};
@@ -59,7 +60,7 @@ use crate::serve::listing::Listings;
 use crate::serve::quotas::Quotas;
 use crate::serve::watch::Watches;
 use crate::shared::Shared;
-use crate::shared::effect::{BackupHold, Effect, Failure, Input, Origin, Request};
+use crate::shared::effect::{BackupHold, Effect, Health, Input, Request};
 use crate::shared::operation::Operation;
 use crate::shared::outbox::{Outbox, Release};
 use crate::shared::peers::Peers;
@@ -173,6 +174,7 @@ impl Node {
         inputs: impl IntoIterator<Item = Input>,
     ) -> Result<(Vec<Effect>, CommitNo), StoreError> {
         self.shared.outbox.now = self.shared.now().max(now);
+        self.shared.assess_health(self.admission.health());
         self.reaping.begin_batch(&self.shared);
         for input in inputs {
             self.step(store, input)?;
@@ -194,6 +196,7 @@ impl Node {
         self.watches.interests.notify(&mut self.shared);
         self.covered.save(store);
         let commit = store.commit()?;
+        self.shared.watch_sync(commit);
         self.reaping.end_batch(&self.shared, commit);
         for op in std::mem::take(&mut self.shared.opened) {
             self.set_gate(op, commit);
@@ -309,6 +312,11 @@ impl Node {
         !self.shared.is_stopping && self.shared.not_ready().is_none()
     }
 
+    /// How well the node can work.
+    pub fn health(&self) -> Health {
+        self.shared.health()
+    }
+
     /// Whether this data directory can never serve again, because it was rolled back or has left its cluster.
     pub fn is_spent(&self) -> bool {
         self.shared.halted.is_some() || self.rebalancing.is_retired()
@@ -389,48 +397,6 @@ impl Node {
         }
     }
 
-    fn on_client(
-        &mut self,
-        store: &mut dyn Store,
-        token: u64,
-        has_priority: bool,
-        at: Time,
-        mut request: Request,
-    ) -> Result<(), StoreError> {
-        request.follow_bucket(&self.shared.settings.buckets);
-        if request.is_retry() && !planted(Bug::RetryRefusedForCertain) {
-            self.shared.outbox.mark_outcome_unknown(token);
-        }
-        if self.shared.is_stopping {
-            self.shared.outbox.reply(Release::Now, token, Err(Failure::ShuttingDown { maybe_applied: false }));
-        } else if let Some(why) = self.shared.not_ready() {
-            self.shared.outbox.reply(Release::Now, token, Err(Failure::NotReady(why.to_owned())));
-        } else if self.is_overloaded() {
-            let in_flight = self.shared.settings.in_flight_max;
-            self.shared.outbox.reply(Release::Now, token, Err(Failure::Overloaded { in_flight }));
-        } else if let Some(failure) = expired(&self.shared, at, &request) {
-            self.shared.outbox.reply(Release::Now, token, Err(failure));
-        } else if self.is_hopeless(at, &request) && !has_priority {
-            let in_flight = self.in_flight() as u32;
-            self.shared.outbox.reply(Release::Now, token, Err(Failure::Overloaded { in_flight }));
-        } else if let Some(admitted) = self.reaping.admit(&self.shared, (token, at, request)) {
-            return self.begin_request(store, admitted);
-        }
-        Ok(())
-    }
-
-    fn begin_request(&mut self, store: &mut dyn Store, (token, at, request): Waiting) -> Result<(), StoreError> {
-        // The node may have left its cluster while the request waited.
-        if let Some(why) = self.shared.not_ready() {
-            self.shared.outbox.reply(Release::Now, token, Err(Failure::NotReady(why.to_owned())));
-            return Ok(());
-        }
-        match request {
-            Request::Get(get) => self.start_get(store, token, at, get),
-            Request::Put(put) => self.start_put(store, Origin::Client(token), at, put),
-        }
-    }
-
     fn runs_timers(&self) -> bool {
         self.shared.halted.is_none() && self.shared.restoring().is_none()
     }
@@ -471,6 +437,7 @@ impl Node {
             return Ok(());
         }
         self.antientropy.tick(store, &mut self.shared.outbox, &self.shared.peers, ring);
+        self.shared.watch_peers();
         self.take_own_handoffs(store)?;
         self.tick_rebalancing(store)?;
         self.quotas.tick(store, &self.shared)?;
@@ -479,14 +446,6 @@ impl Node {
             self.changes.propose_steps(store, &mut self.shared, next);
         }
         self.tick_reaping(store)
-    }
-
-    /// Whether the request could not end in its time because too many others are under way.
-    fn is_hopeless(&mut self, at: Time, request: &Request) -> bool {
-        let timeout_ms = at.until(self.shared.deadline(at, request.timeout_ms()));
-        // Without a leader, or during a pause, nothing can end. That says nothing about how much this node can do.
-        let in_flight = self.in_flight().saturating_sub(self.lead.parked_count() + self.reaping.paused_count());
-        self.shared.pace.is_hopeless(self.shared.now(), at, timeout_ms, in_flight)
     }
 }
 

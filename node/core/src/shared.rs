@@ -7,6 +7,7 @@
 //! - `standing`, `members`, `partitions`, `peers`: whether this node may serve, who else is there, who owns
 //!   what, and who is reachable
 //! - `features`: what the releases of the other members can do
+//! - `health`: who can work, and who gets a job
 //! - `links`: which other regions answer
 //! - `respond`, `pace`: how requests are answered, and how fast
 //! - `rows`, `forwarded`: by which row of the layout a request goes, and the bytes of a forwarded one
@@ -16,6 +17,7 @@
 pub mod effect;
 mod features;
 pub(crate) mod forwarded;
+mod health;
 pub(crate) mod links;
 mod members;
 pub mod message;
@@ -40,6 +42,7 @@ use crate::base::timers::Timers;
 use crate::placement::layout::{Layout, Leader};
 use crate::placement::ring::Ring;
 use effect::{BackupHold, Effect, Origin};
+use health::HealthMonitor;
 use links::Links;
 use operation::Operation;
 use outbox::{Outbox, Release};
@@ -51,6 +54,7 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) outbox: Outbox,
     pub(crate) peers: Peers,
+    pub(crate) monitor: HealthMonitor,
     pub(crate) links: Links,
     pub(crate) layout: Option<Layout>,
     pub(crate) ring: Option<Ring>,
@@ -83,6 +87,7 @@ impl Shared {
             settings,
             outbox,
             peers,
+            monitor: HealthMonitor::default(),
             links: Links::default(),
             layout: None,
             ring: None,

@@ -86,6 +86,10 @@ impl AdminApi {
         match reply {
             Some(AdminReply::Refused(why)) => Err(Status::failed_precondition(why)),
             Some(AdminReply::Unknown(why)) => Err(Status::deadline_exceeded(why)),
+            Some(AdminReply::Stalled) => Err(Status::deadline_exceeded(format!(
+                "{}: no sync has ended for seconds; check its volume, and whether a fault slows it",
+                v1::Health::STALLED_ERROR
+            ))),
             Some(reply) => Ok(reply),
             None => Err(Status::unavailable("this node is stopping")),
         }

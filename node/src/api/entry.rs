@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use crate::fairness::UserName;
 use driftkv_core::buckets::{Buckets, Conflicts};
 use driftkv_core::config::ClusterConfig;
-use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Request};
+use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Health, Request};
 use driftkv_core::effect::{List, Listed};
 use driftkv_proto::v1;
 use driftkv_proto::v1::session_reply::Reply as Wire;
@@ -137,7 +137,9 @@ impl KvApi {
             self.buckets.iter().filter(|it| it.conflicts == Conflicts::LastWriteWins && pass.may_read(&it.name));
         let timed = timed.map(|bucket| bucket.name.clone()).collect();
         match self.handle.admin(AdminRequest::GetLayout).await {
-            Some(AdminReply::Layout(Some(layout))) => Ok(ring::ring(&layout, &self.name, timed)),
+            Some(AdminReply::Layout(Some(layout))) => {
+                Ok(ring::ring(&layout, &self.name, self.handle.health() == Health::CutOff, timed))
+            }
             Some(AdminReply::Layout(None)) => {
                 Err(Refusal::new(v1::ErrorCode::NotReady, "this node has no layout yet".to_owned()))
             }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use driftkv_core::effect::{AdminReply, Effect, Failure, Input, RegionInput};
+use driftkv_core::effect::{AdminReply, Effect, Failure, Health, Input, RegionInput};
 use driftkv_core::id::CommitNo;
 use driftkv_core::node::Node;
 use driftkv_core::quota::UserQuota;
@@ -98,6 +98,7 @@ pub struct Engine {
     jobs: mpsc::Receiver<Job>,
     serving: watch::Sender<bool>,
     layout_version: Arc<AtomicU64>,
+    health: watch::Sender<Health>,
     liveness: Liveness,
     volume: Volume,
     index_bytes_max: u64,
@@ -136,7 +137,7 @@ impl Engine {
     pub fn start(parts: Parts) -> Result<Engine, StoreError> {
         let Parts { node, store, mut syncer, clock, inbox, peers, regions, faults, spans, index_bytes_max, quotas } =
             parts;
-        let Inbox { jobs, serving, layout_version, liveness, syncing, volume, monitor, metrics } = inbox;
+        let Inbox { jobs, serving, layout_version, health, liveness, syncing, volume, monitor, metrics } = inbox;
         let no_thread = |error| StoreError(format!("cannot start the threads of the store: {error}"));
         let watchdog = Watchdog::start(liveness.clone(), syncing.clone()).map_err(no_thread)?;
         syncing.work();
@@ -154,6 +155,7 @@ impl Engine {
             jobs,
             serving,
             layout_version,
+            health,
             liveness,
             volume,
             index_bytes_max,
@@ -409,6 +411,7 @@ impl Engine {
     fn deliver(&mut self, effects: Vec<Effect>) {
         // Order: this comes before the replies, which would otherwise name the version before their own.
         self.layout_version.store(self.node.layout().map_or(0, |layout| layout.version), Ordering::Relaxed);
+        self.health.send_if_modified(|health| std::mem::replace(health, self.node.health()) != *health);
         let now = Instant::now();
         for effect in effects {
             match effect {

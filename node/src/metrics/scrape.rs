@@ -7,9 +7,10 @@
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use driftkv_core::effect::{AdminReply, AdminRequest, IndexStatus, Status};
+use driftkv_core::effect::{AdminReply, AdminRequest, Health, IndexStatus, Status};
 use driftkv_proto::faults::kinds;
 use driftkv_proto::v1::SecurityStatus;
+use driftkv_wire::health;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -33,6 +34,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 pub struct Snapshot {
     /// Whether the node takes client requests.
     pub is_ready: bool,
+    /// How well it can work.
+    pub health: Health,
     /// The data directory and its volume, or `None` if the volume is not watched.
     pub disk: Option<(String, Space)>,
     /// The figures of the log.
@@ -66,6 +69,7 @@ impl Snapshot {
         let (largest_record_bytes, clients) = (handle.monitor().largest_record_bytes().await, handle.clients().clone());
         Snapshot {
             is_ready,
+            health: handle.health(),
             disk,
             store,
             status,
@@ -82,6 +86,8 @@ impl Snapshot {
         registry.register("build", "The program", Info::new([("version", env!("CARGO_PKG_VERSION"))]));
         let help = "1 while this node takes client requests";
         registry.register("ready", help, gauge(u64::from(self.is_ready)));
+        let states = Health::ALL.map(|it| (health::to_wire(it).word().to_owned(), u64::from(it == self.health)));
+        registry.register("health", "1 for how well this node can work", family("state", states));
         let help = "Requests and messages that wait for the engine";
         registry.register("jobs_queued", help, gauge(self.queued as u64));
         let active = |kind: &str| self.faults.iter().find(|(known, _)| *known == kind).map_or(0, |(_, count)| *count);

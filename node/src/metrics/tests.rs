@@ -72,6 +72,7 @@ fn snapshot(status: Option<Status>) -> Snapshot {
     let stats =
         Stats { live_bytes: 70, garbage_bytes: 30, damaged_dead: 2, forgotten: [6, 0, 0, 7], ..Stats::default() };
     Snapshot {
+        health: Default::default(),
         store: Figures { stats, last_scrub: Some(UNIX_EPOCH + Duration::from_secs(9)), aside_bytes: 0 },
         is_ready: true,
         disk,

@@ -119,6 +119,7 @@ mod tests {
         let replicate = Replicate { op, key, state, hint_for, remaining_ms: 9, purpose, applied };
         Envelope {
             stamp: Default::default(),
+            health: Default::default(),
             layout_version: 1,
             boot: 2,
             nonce: 5,

@@ -72,10 +72,11 @@ impl Link {
     /// Keeps one stream. Errors: why it has ended, unless this node wanted that.
     async fn talk(&self, first: RegionCall, calls: &mut Calls) -> Result<(), String> {
         let (queue, queued) = mpsc::channel(CALLS_MAX);
-        let opened = timeout(OPEN_TIMEOUT, self.open(queued)).await;
-        let mut replies = opened.map_err(|_| "no answer; check the address and the network".to_owned())??;
         let (arrivals, mut arrived) = mpsc::channel(CALLS_MAX);
+        // The stream opens beside `write`, so that core can give up a silent gateway before the timeout.
         let read = async {
+            let opened = timeout(OPEN_TIMEOUT, self.open(queued)).await;
+            let mut replies = opened.map_err(|_| "no answer; check the address and the network".to_owned())??;
             while let Some(bytes) = frames::join(&mut replies, || false).await.map_err(|status| explain(&status))? {
                 let reply = v1::RegionReply::decode(bytes).map_err(|error| error.to_string())?;
                 let reply = reply_from_wire(reply).map_err(|error| error.to_string())?;

@@ -8,6 +8,7 @@
 pub mod admin;
 pub mod answer;
 pub mod client;
+pub mod health;
 pub mod inspect;
 pub mod page;
 pub mod regions;
@@ -43,6 +44,8 @@ pub fn to_wire(envelope: Envelope) -> v1::Envelope {
         traceparent: envelope.trace.map(|trace| traceparent::format(&trace)).unwrap_or_default(),
         // Releases that cannot change the layout know only version 1, and do not send this.
         row: if envelope.row == 1 { 0 } else { envelope.row },
+        health: health::to_wire(envelope.health.health).into(),
+        health_changes: envelope.health.changes,
         stamp: reap::mark_to_wire(envelope.stamp),
         message: Some(message_to_wire(envelope.message)),
     }
@@ -60,6 +63,7 @@ pub fn from_wire(envelope: v1::Envelope) -> Result<Envelope, Malformed> {
         synced: CommitNo(envelope.synced_commit),
         trace: traceparent::parse(&envelope.traceparent).recorded().map(Box::new),
         row: envelope.row.max(1),
+        health: health::report_from_wire(envelope.health, envelope.health_changes),
         stamp: reap::mark_from_wire(envelope.stamp),
         message: message_from_wire(message)?,
     })

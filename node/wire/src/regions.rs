@@ -65,7 +65,7 @@ pub fn call_from_wire(call: v1::RegionCall) -> Result<RegionCall, Malformed> {
 }
 
 /// The wire form of a reply.
-pub fn reply_to_wire(RegionReply { op, token, answer }: RegionReply) -> v1::RegionReply {
+pub fn reply_to_wire(RegionReply { op, token, is_sick, answer }: RegionReply) -> v1::RegionReply {
     let answer = match answer {
         RegionAnswer::Greeting(greeting) => Answer::Greeting(greeting_to_wire(*greeting)),
         RegionAnswer::Outcomes(outcomes, problem) => Answer::Outcomes(v1::RegionOutcomes {
@@ -74,7 +74,7 @@ pub fn reply_to_wire(RegionReply { op, token, answer }: RegionReply) -> v1::Regi
         }),
         RegionAnswer::Refusal(why) => Answer::Refusal(why),
     };
-    v1::RegionReply { op, token: token_to_wire(token), answer: Some(answer) }
+    v1::RegionReply { op, token: token_to_wire(token), is_sick, answer: Some(answer) }
 }
 
 /// Reads a reply. An outcome that this release does not know confirms nothing.
@@ -84,7 +84,7 @@ pub fn reply_from_wire(reply: v1::RegionReply) -> Result<RegionReply, Malformed>
         Answer::Outcomes(m) => RegionAnswer::Outcomes(numbered(&m.outcomes, DELIVERIES), m.problem),
         Answer::Refusal(why) => RegionAnswer::Refusal(why),
     };
-    Ok(RegionReply { op: reply.op, token: token_from_wire(reply.token), answer })
+    Ok(RegionReply { op: reply.op, token: token_from_wire(reply.token), is_sick: reply.is_sick, answer })
 }
 
 pub(super) fn relay_to_wire(Relay { op, region, kind }: Relay) -> v1::Relay {

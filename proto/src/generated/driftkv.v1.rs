@@ -66,6 +66,9 @@ pub struct RingReply {
     /// the name of the node that sent this reply
     #[prost(string, tag = "8")]
     pub answered_by: ::prost::alloc::string::String,
+    /// that node reaches too few others for a quorum, so requests should go elsewhere
+    #[prost(bool, tag = "10")]
+    pub is_cut_off: bool,
     /// the buckets with that setting on this node, if the caller may read them
     #[prost(string, repeated, tag = "9")]
     pub last_write_wins: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -1698,6 +1701,9 @@ pub struct RegionReply {
     pub op: u64,
     #[prost(message, optional, tag = "2")]
     pub token: ::core::option::Option<FencingToken>,
+    /// another node of that region may be a better gateway
+    #[prost(bool, tag = "6")]
+    pub is_sick: bool,
     #[prost(oneof = "region_reply::Answer", tags = "3, 4, 5")]
     pub answer: ::core::option::Option<region_reply::Answer>,
 }
@@ -2234,1211 +2240,6 @@ pub mod regions_server {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScriptRequest {
-    /// 20 bytes; empty: forget all scripts
-    #[prost(bytes = "bytes", tag = "1")]
-    pub sha1: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScriptReply {
-    #[prost(bytes = "bytes", optional, tag = "1")]
-    pub text: ::core::option::Option<::prost::bytes::Bytes>,
-}
-/// The first frame in either direction of a stream.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Handshake {
-    /// 1
-    #[prost(uint32, tag = "1")]
-    pub protocol: u32,
-    #[prost(fixed64, tag = "2")]
-    pub incarnation: u64,
-    /// 16 bytes; must be the same on both sides
-    #[prost(bytes = "bytes", tag = "3")]
-    pub cluster_id: ::prost::bytes::Bytes,
-    #[prost(uint64, tag = "4")]
-    pub boot: u64,
-    #[prost(uint64, tag = "5")]
-    pub synced_commit: u64,
-    #[prost(uint64, tag = "6")]
-    pub layout_version: u64,
-    /// the incarnation that the dialling node wants to reach
-    #[prost(fixed64, tag = "7")]
-    pub to: u64,
-    /// from the listening node: why it ends the stream
-    #[prost(string, tag = "8")]
-    pub refusal: ::prost::alloc::string::String,
-    /// from 2 on the node can change its layout, from 3 on it reaps, from 4 on it knows maps,
-    #[prost(uint32, tag = "9")]
-    pub level: u32,
-    /// and from 5 on it pauses them
-    ///
-    /// of this boot, as in BootMark; 0: the release does not send it
-    #[prost(fixed64, tag = "10")]
-    pub nonce: u64,
-    /// from the dialling node: the address at which it looks for `to`
-    #[prost(string, tag = "11")]
-    pub dialled: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PeerFrame {
-    #[prost(message, optional, tag = "1")]
-    pub handshake: ::core::option::Option<Handshake>,
-    #[prost(message, repeated, tag = "2")]
-    pub envelopes: ::prost::alloc::vec::Vec<Envelope>,
-    /// a part of one envelope that is too large for a frame
-    #[prost(message, optional, tag = "3")]
-    pub fragment: ::core::option::Option<Fragment>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Fragment {
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    #[prost(uint32, tag = "2")]
-    pub index: u32,
-    #[prost(uint32, tag = "3")]
-    pub count: u32,
-    #[prost(bytes = "bytes", tag = "4")]
-    pub data: ::prost::bytes::Bytes,
-}
-/// One message, with the fields that every message carries.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Envelope {
-    #[prost(uint64, tag = "1")]
-    pub layout_version: u64,
-    #[prost(uint64, tag = "2")]
-    pub boot: u64,
-    /// the sender's last synced commit
-    #[prost(uint64, tag = "3")]
-    pub synced_commit: u64,
-    /// Set in a Forward, Replicate or Fetch that serves a request whose trace is recorded.
-    #[prost(string, tag = "4")]
-    pub traceparent: ::prost::alloc::string::String,
-    /// In a request about a partition: the version that last changed its owners in the sender's layout.
-    /// 0: version 1, or there is no partition.
-    #[prost(uint64, tag = "5")]
-    pub row: u64,
-    /// In a message with a state or a put: the newest mark that the sender had when it made the message.
-    #[prost(message, optional, tag = "6")]
-    pub stamp: ::core::option::Option<ReapMark>,
-    /// as in the sender's Handshake
-    #[prost(fixed64, tag = "7")]
-    pub nonce: u64,
-    #[prost(
-        oneof = "envelope::Message",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42"
-    )]
-    pub message: ::core::option::Option<envelope::Message>,
-}
-/// Nested message and enum types in `Envelope`.
-pub mod envelope {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Message {
-        #[prost(message, tag = "10")]
-        FenceAsk(super::FenceAsk),
-        #[prost(message, tag = "11")]
-        FenceAnswer(super::FenceAnswer),
-        #[prost(bytes, tag = "12")]
-        Swim(::prost::bytes::Bytes),
-        #[prost(message, tag = "13")]
-        LayoutAsk(super::LayoutAsk),
-        #[prost(message, tag = "14")]
-        LayoutGive(super::LayoutGive),
-        #[prost(message, tag = "15")]
-        Forward(super::Forward),
-        #[prost(message, tag = "16")]
-        ForwardReply(super::ForwardReply),
-        #[prost(message, tag = "17")]
-        Replicate(super::Replicate),
-        #[prost(message, tag = "18")]
-        ReplicateAck(super::ReplicateAck),
-        #[prost(message, tag = "19")]
-        ReplicateRefused(super::ReplicateRefused),
-        #[prost(message, tag = "20")]
-        Fetch(super::Fetch),
-        #[prost(message, tag = "21")]
-        FetchReply(super::FetchReply),
-        #[prost(message, tag = "22")]
-        FetchRefused(super::FetchRefused),
-        #[prost(message, tag = "23")]
-        TreeRoot(super::TreeRoot),
-        #[prost(message, tag = "24")]
-        TreeSame(super::TreeSame),
-        #[prost(message, tag = "25")]
-        TreeBranches(super::TreeBranches),
-        #[prost(message, tag = "26")]
-        TreeLeaves(super::TreeLeaves),
-        #[prost(message, tag = "27")]
-        TreeKeys(super::TreeKeys),
-        #[prost(message, tag = "28")]
-        TreeWant(super::TreeWant),
-        #[prost(message, tag = "29")]
-        LayoutHave(super::LayoutHave),
-        #[prost(message, tag = "30")]
-        Prepare(super::Prepare),
-        #[prost(message, tag = "31")]
-        Promise(super::Promise),
-        #[prost(message, tag = "32")]
-        Accept(super::Accept),
-        #[prost(message, tag = "33")]
-        Accepted(super::Accepted),
-        #[prost(message, tag = "34")]
-        Outvoted(super::Outvoted),
-        #[prost(message, tag = "35")]
-        LeadAsk(super::LeadAsk),
-        #[prost(message, tag = "36")]
-        LeadTell(super::LeadTell),
-        #[prost(message, tag = "37")]
-        LeadTake(super::LeadTake),
-        #[prost(message, tag = "38")]
-        Move(super::Move),
-        #[prost(message, tag = "39")]
-        Reap(super::Reap),
-        #[prost(message, tag = "40")]
-        Notify(super::Notify),
-        #[prost(message, tag = "41")]
-        Handover(super::Handover),
-        #[prost(message, tag = "42")]
-        Relay(super::Relay),
-    }
-}
-/// Asks a member to finish the Redis transactions that it should no longer run, or says that it has.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Handover {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    #[prost(bool, tag = "2")]
-    pub is_answer: bool,
-    /// the node that asks takes no more transactions
-    #[prost(bool, tag = "3")]
-    pub is_stopping: bool,
-}
-/// The marks of the sender's last boots, at most 16, the running one last.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FenceAsk {
-    #[prost(message, repeated, tag = "1")]
-    pub boots: ::prost::alloc::vec::Vec<BootMark>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BootMark {
-    #[prost(uint64, tag = "1")]
-    pub boot: u64,
-    /// Random. It differs from that of another boot with the same count on a copy of the disk.
-    #[prost(fixed64, tag = "2")]
-    pub nonce: u64,
-    /// the newest commit when the next boot began
-    #[prost(uint64, tag = "3")]
-    pub end: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FenceAnswer {
-    /// the boot that asked
-    #[prost(uint64, tag = "1")]
-    pub asked_boot: u64,
-    /// the newest progress that was seen of the asking node
-    #[prost(uint64, tag = "2")]
-    pub seen_boot: u64,
-    #[prost(uint64, tag = "3")]
-    pub seen_commit: u64,
-    /// the marks do not contain that progress: the disk was rolled back
-    #[prost(bool, tag = "4")]
-    pub is_behind: bool,
-    /// the nonce of the boot that asked; absent before 0.4.0
-    #[prost(fixed64, optional, tag = "5")]
-    pub asked_nonce: ::core::option::Option<u64>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LayoutAsk {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LayoutGive {
-    /// core's own versioned encoding
-    #[prost(bytes = "bytes", tag = "1")]
-    pub layout: ::prost::bytes::Bytes,
-}
-/// The sender has the version that the envelope names on disk.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LayoutHave {}
-/// Paxos among the members of the newest layout, for the version after it.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Ballot {
-    #[prost(uint64, tag = "1")]
-    pub round: u64,
-    #[prost(fixed64, tag = "2")]
-    pub nonce: u64,
-    #[prost(fixed64, tag = "3")]
-    pub proposer: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Prepare {
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    #[prost(message, optional, tag = "2")]
-    pub ballot: ::core::option::Option<Ballot>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Promise {
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    #[prost(message, optional, tag = "2")]
-    pub ballot: ::core::option::Option<Ballot>,
-    /// missing: nothing was accepted before
-    #[prost(message, optional, tag = "3")]
-    pub accepted: ::core::option::Option<Ballot>,
-    /// what was accepted under that ballot
-    #[prost(bytes = "bytes", tag = "4")]
-    pub layout: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Accept {
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    #[prost(message, optional, tag = "2")]
-    pub ballot: ::core::option::Option<Ballot>,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub layout: ::prost::bytes::Bytes,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Accepted {
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    #[prost(message, optional, tag = "2")]
-    pub ballot: ::core::option::Option<Ballot>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Outvoted {
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    #[prost(message, optional, tag = "2")]
-    pub ballot: ::core::option::Option<Ballot>,
-    #[prost(message, optional, tag = "3")]
-    pub promised: ::core::option::Option<Ballot>,
-}
-/// In clusters with a leader: who hears it, and who has the same data.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LeadAsk {
-    /// the time of the sender, which the answer repeats
-    #[prost(uint64, tag = "1")]
-    pub at: u64,
-    #[prost(uint32, repeated, tag = "2")]
-    pub partition: ::prost::alloc::vec::Vec<u32>,
-    /// of the hash tree of each of these partitions
-    #[prost(fixed64, repeated, tag = "3")]
-    pub root: ::prost::alloc::vec::Vec<u64>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LeadTell {
-    #[prost(uint64, tag = "1")]
-    pub at: u64,
-    /// the sender leads, or has heard the leader lately
-    #[prost(bool, tag = "2")]
-    pub hears_leader: bool,
-    /// only from the leader
-    #[prost(message, optional, tag = "3")]
-    pub books: ::core::option::Option<LeadBooks>,
-    /// the partitions in which both sides have the same data
-    #[prost(uint32, repeated, tag = "4")]
-    pub same: ::prost::alloc::vec::Vec<u32>,
-}
-/// What the leader knows of the data of the asker.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LeadBooks {
-    /// another one if it has lost track of the asker
-    #[prost(fixed64, tag = "1")]
-    pub number: u64,
-    /// for how long the asker may have missed something
-    #[prost(uint64, tag = "2")]
-    pub lag_ms: u64,
-}
-/// The sender leads no more, and asks the receiver to take over.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LeadTake {}
-/// While members and owners change. Listings read partitions in the same way.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Move {
-    #[prost(oneof = "r#move::Kind", tags = "1, 2, 3, 4, 5")]
-    pub kind: ::core::option::Option<r#move::Kind>,
-}
-/// Nested message and enum types in `Move`.
-pub mod r#move {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Kind {
-        #[prost(message, tag = "1")]
-        CopyAsk(super::CopyAsk),
-        #[prost(message, tag = "2")]
-        CopyGive(super::CopyGive),
-        #[prost(message, tag = "3")]
-        Tell(super::MoveTell),
-        #[prost(message, tag = "4")]
-        MemoryAsk(super::MemoryAsk),
-        #[prost(message, tag = "5")]
-        MemoryGive(super::MemoryGive),
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CopyAsk {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    #[prost(uint32, tag = "2")]
-    pub partition: u32,
-    /// from the last answer; empty: from the start
-    #[prost(bytes = "bytes", tag = "3")]
-    pub cursor: ::prost::bytes::Bytes,
-    #[prost(uint32, tag = "4")]
-    pub bytes_max: u32,
-    /// only from a listing; release 0.3.0 ignores it, and gives all records
-    #[prost(message, optional, tag = "10")]
-    pub listing: ::core::option::Option<ListFilter>,
-    /// only from a node that heals the record at the cursor: the item hash of that record
-    #[prost(fixed64, optional, tag = "11")]
-    pub damaged_item: ::core::option::Option<u64>,
-}
-/// What a listing wants.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListFilter {
-    /// unset: all buckets
-    #[prost(bytes = "bytes", optional, tag = "1")]
-    pub bucket: ::core::option::Option<::prost::bytes::Bytes>,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub prefix: ::prost::bytes::Bytes,
-    #[prost(bool, tag = "3")]
-    pub omits_values: bool,
-    #[prost(bool, tag = "4")]
-    pub omits_maps: bool,
-    /// the hash will do for a large state that shows something for ever
-    #[prost(bool, tag = "5")]
-    pub takes_stubs: bool,
-    #[prost(bool, tag = "6")]
-    pub omits_redis: bool,
-    #[prost(bool, tag = "7")]
-    pub only_redis: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CopyGive {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    /// by storage key
-    #[prost(message, repeated, tag = "2")]
-    pub states: ::prost::alloc::vec::Vec<CopyPair>,
-    /// of covered puts
-    #[prost(message, repeated, tag = "3")]
-    pub notes: ::prost::alloc::vec::Vec<CopyPair>,
-    /// empty: this was the last part
-    #[prost(bytes = "bytes", tag = "4")]
-    pub cursor: ::prost::bytes::Bytes,
-    /// the answer to a listing, in place of the three fields above
-    #[prost(message, optional, tag = "10")]
-    pub listing: ::core::option::Option<ListPart>,
-    /// only in the answer to a node that heals a record
-    #[prost(message, optional, tag = "11")]
-    pub witness: ::core::option::Option<Witness>,
-}
-/// What a reader adds when it gives its first record at the position of a damaged one. Release 0.3.0 adds nothing.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Witness {
-    /// the covered puts of that key
-    #[prost(bytes = "bytes", tag = "1")]
-    pub applied: ::prost::bytes::Bytes,
-    /// under a leader, those that its newest write has covered
-    #[prost(bytes = "bytes", tag = "2")]
-    pub newest: ::prost::bytes::Bytes,
-    /// it has stored the damaged state, and has lost nothing of it since
-    #[prost(bool, tag = "3")]
-    pub has_superseded: bool,
-    /// it cannot read its own record, so this answer does not count
-    #[prost(bool, tag = "4")]
-    pub is_damaged: bool,
-}
-/// The wanted keys of a partition, from the cursor of the question to `end`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListPart {
-    #[prost(message, repeated, tag = "1")]
-    pub states: ::prost::alloc::vec::Vec<ListedState>,
-    /// a place on the ring; empty: the end of the partition
-    #[prost(bytes = "bytes", tag = "2")]
-    pub end: ::prost::bytes::Bytes,
-    /// the part would begin with a damaged record, so this answer does not count
-    #[prost(bool, tag = "3")]
-    pub is_damaged: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListedState {
-    /// the storage key
-    #[prost(bytes = "bytes", tag = "1")]
-    pub key: ::prost::bytes::Bytes,
-    /// of the state as it is stored
-    #[prost(fixed64, tag = "2")]
-    pub hash: u64,
-    /// with empty values unless they are wanted; empty: a stub
-    #[prost(bytes = "bytes", tag = "3")]
-    pub state: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CopyPair {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub key: ::prost::bytes::Bytes,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub value: ::prost::bytes::Bytes,
-}
-/// What the sender has on disk under this version of the layout.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MoveTell {
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    /// the partitions that it joins and has copied whole
-    #[prost(uint32, repeated, tag = "2")]
-    pub copied: ::prost::alloc::vec::Vec<u32>,
-    /// it has neither partitions nor hints
-    #[prost(bool, tag = "3")]
-    pub is_empty: bool,
-}
-/// A new member learns what the others remember for the rollback fence.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MemoryAsk {}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct MemoryGive {
-    #[prost(message, repeated, tag = "1")]
-    pub seen: ::prost::alloc::vec::Vec<MemberSeen>,
-    /// false: the sender is new itself, and still asks
-    #[prost(bool, tag = "2")]
-    pub is_whole: bool,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MemberSeen {
-    #[prost(fixed64, tag = "1")]
-    pub incarnation: u64,
-    #[prost(uint32, tag = "2")]
-    pub boot: u32,
-    #[prost(fixed64, tag = "3")]
-    pub nonce: u64,
-    #[prost(uint64, tag = "4")]
-    pub commit: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Forward {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    /// core's own versioned encoding of a client put
-    #[prost(bytes = "bytes", tag = "2")]
-    pub put: ::prost::bytes::Bytes,
-    #[prost(uint32, tag = "3")]
-    pub remaining_ms: u32,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ForwardReply {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    /// core's own versioned encoding
-    #[prost(bytes = "bytes", tag = "2")]
-    pub outcome: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Replicate {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub bucket: ::prost::bytes::Bytes,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub key: ::prost::bytes::Bytes,
-    /// core's own versioned encoding; always the whole state of the key
-    #[prost(bytes = "bytes", tag = "4")]
-    pub state: ::prost::bytes::Bytes,
-    /// the primary it is held for; 0: for the receiver itself
-    #[prost(fixed64, tag = "5")]
-    pub hint_for: u64,
-    #[prost(uint32, tag = "6")]
-    pub remaining_ms: u32,
-    /// 0 put, 1 read repair, 2 handoff, 3 anti-entropy
-    #[prost(uint32, tag = "7")]
-    pub purpose: u32,
-    /// Puts that the state has covered, in core's own versioned encoding. Empty: none.
-    #[prost(bytes = "bytes", tag = "8")]
-    pub applied: ::prost::bytes::Bytes,
-    /// of a put: the region from which exactly this state has come; 0: none
-    #[prost(fixed64, tag = "9")]
-    pub from_region: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReplicateAck {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    /// of the state that was sent
-    #[prost(fixed64, tag = "2")]
-    pub state_hash: u64,
-}
-/// Reasons of refusals, here and in FetchRefused: 1 not ready, 2 not an owner, 3 no room for hints,
-/// 4 the time was over, 5 malformed, 6 the receiver goes by a newer row.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReplicateRefused {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    #[prost(uint32, tag = "2")]
-    pub reason: u32,
-    /// It lacks the key, and its index has no room for another one. The reason is then 1, because a release
-    /// without this field would take 3 for a full disk, and refuse overwrites too.
-    #[prost(bool, tag = "3")]
-    pub is_index_full: bool,
-    /// its record of the key is damaged; the reason is then 1
-    #[prost(bool, tag = "4")]
-    pub is_damaged: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Fetch {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub bucket: ::prost::bytes::Bytes,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub key: ::prost::bytes::Bytes,
-    /// hash of the state that the asker holds, which is not sent again
-    #[prost(fixed64, tag = "4")]
-    pub known_hash: u64,
-    /// asks whether this put was applied; empty: asks nothing
-    #[prost(bytes = "bytes", tag = "5")]
-    pub request_id: ::prost::bytes::Bytes,
-    #[prost(uint32, tag = "6")]
-    pub remaining_ms: u32,
-    /// answer from the hints for this key
-    #[prost(bool, tag = "7")]
-    pub as_fallback: bool,
-    /// the asker looks for the put in the state itself, so only a note of it matters
-    #[prost(bool, tag = "8")]
-    pub is_first_attempt: bool,
-    /// the asker wants a Notify if the key is saved within ten seconds
-    #[prost(bool, tag = "9")]
-    pub is_watched: bool,
-}
-/// The sender has saved a key that the receiver watches.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Notify {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub bucket: ::prost::bytes::Bytes,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub key: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FetchReply {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    #[prost(bool, tag = "2")]
-    pub is_same: bool,
-    /// empty: the key is absent
-    #[prost(bytes = "bytes", tag = "3")]
-    pub state: ::prost::bytes::Bytes,
-    #[prost(bool, tag = "4")]
-    pub was_applied: bool,
-    #[prost(bool, tag = "5")]
-    pub as_fallback: bool,
-    /// what is known of that put, in core's own versioned encoding
-    #[prost(bytes = "bytes", tag = "6")]
-    pub applied: ::prost::bytes::Bytes,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FetchRefused {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    #[prost(uint32, tag = "2")]
-    pub reason: u32,
-    /// its record of the key is damaged; the reason is then 1
-    #[prost(bool, tag = "3")]
-    pub is_damaged: bool,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TreeRoot {
-    #[prost(uint32, tag = "1")]
-    pub partition: u32,
-    #[prost(uint64, tag = "2")]
-    pub round: u64,
-    #[prost(fixed64, tag = "3")]
-    pub root: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TreeSame {
-    #[prost(uint32, tag = "1")]
-    pub partition: u32,
-    #[prost(uint64, tag = "2")]
-    pub round: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TreeBranches {
-    #[prost(uint32, tag = "1")]
-    pub partition: u32,
-    #[prost(uint64, tag = "2")]
-    pub round: u64,
-    #[prost(fixed64, repeated, tag = "3")]
-    pub branches: ::prost::alloc::vec::Vec<u64>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TreeLeaves {
-    #[prost(uint32, tag = "1")]
-    pub partition: u32,
-    #[prost(uint64, tag = "2")]
-    pub round: u64,
-    #[prost(uint32, repeated, tag = "3")]
-    pub index: ::prost::alloc::vec::Vec<u32>,
-    #[prost(fixed64, repeated, tag = "4")]
-    pub leaf: ::prost::alloc::vec::Vec<u64>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct TreeKeys {
-    #[prost(uint32, tag = "1")]
-    pub partition: u32,
-    #[prost(uint64, tag = "2")]
-    pub round: u64,
-    #[prost(uint32, repeated, tag = "3")]
-    pub leaf: ::prost::alloc::vec::Vec<u32>,
-    #[prost(message, repeated, tag = "4")]
-    pub keys: ::prost::alloc::vec::Vec<KeyHash>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeyHash {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub storage_key: ::prost::bytes::Bytes,
-    #[prost(fixed64, tag = "2")]
-    pub state_hash: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TreeWant {
-    #[prost(uint32, tag = "1")]
-    pub partition: u32,
-    #[prost(uint64, tag = "2")]
-    pub round: u64,
-    #[prost(bytes = "bytes", repeated, tag = "3")]
-    pub storage_key: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-}
-/// Removes what was deleted or has expired, once no member holds an older state.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Reap {
-    /// of ask, free and old_mark
-    #[prost(message, optional, tag = "6")]
-    pub mark: ::core::option::Option<ReapMark>,
-    #[prost(oneof = "reap::Kind", tags = "1, 2, 3, 4, 5, 7, 8, 9")]
-    pub kind: ::core::option::Option<reap::Kind>,
-}
-/// Nested message and enum types in `Reap`.
-pub mod reap {
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Kind {
-        #[prost(message, tag = "1")]
-        Offer(super::ReapKeys),
-        #[prost(message, tag = "2")]
-        Ask(super::ReapKeys),
-        #[prost(message, tag = "3")]
-        Free(super::ReapFree),
-        #[prost(message, tag = "4")]
-        Drop(super::ReapKeys),
-        /// refuses a message with a lower stamp than `mark`; its operation, or 0
-        #[prost(uint64, tag = "5")]
-        OldMark(u64),
-        #[prost(message, tag = "7")]
-        Pause(super::ReapPause),
-        #[prost(message, tag = "8")]
-        Paused(super::ReapPaused),
-        /// the operation of the pause
-        #[prost(uint64, tag = "9")]
-        Resume(u64),
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReapPause {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub bucket: ::prost::bytes::Bytes,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub key: ::prost::bytes::Bytes,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReapPaused {
-    #[prost(uint64, tag = "1")]
-    pub op: u64,
-    #[prost(bool, tag = "2")]
-    pub is_refused: bool,
-    /// missing while requests for the map are under way
-    #[prost(fixed64, optional, tag = "3")]
-    pub item_hash: ::core::option::Option<u64>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReapMark {
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    #[prost(uint64, tag = "2")]
-    pub op: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ReapKeys {
-    #[prost(message, repeated, tag = "1")]
-    pub keys: ::prost::alloc::vec::Vec<ReapKey>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReapKey {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub bucket: ::prost::bytes::Bytes,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub key: ::prost::bytes::Bytes,
-    #[prost(fixed64, tag = "3")]
-    pub state_hash: u64,
-    #[prost(uint64, tag = "4")]
-    pub expires_ms: u64,
-    #[prost(bytes = "bytes", tag = "5")]
-    pub retries: ::prost::bytes::Bytes,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReapFree {
-    #[prost(bool, repeated, tag = "1")]
-    pub granted: ::prost::alloc::vec::Vec<bool>,
-}
-/// Generated client implementations.
-#[cfg(feature = "grpc")]
-pub mod peer_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    #[derive(Debug, Clone)]
-    pub struct PeerClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl PeerClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> PeerClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> PeerClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            PeerClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Requests that a client waits for, and membership.
-        pub async fn foreground(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::PeerFrame>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::PeerFrame>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/driftkv.v1.Peer/Foreground",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("driftkv.v1.Peer", "Foreground"));
-            self.inner.streaming(req, path, codec).await
-        }
-        /// Hints, repair and anti-entropy.
-        pub async fn background(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::PeerFrame>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::PeerFrame>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/driftkv.v1.Peer/Background",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("driftkv.v1.Peer", "Background"));
-            self.inner.streaming(req, path, codec).await
-        }
-        /// Finds a script that a Redis client has loaded at this node, or forgets them all.
-        pub async fn script(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ScriptRequest>,
-        ) -> std::result::Result<tonic::Response<super::ScriptReply>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Peer/Script");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Peer", "Script"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-#[cfg(feature = "grpc")]
-pub mod peer_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with PeerServer.
-    #[async_trait]
-    pub trait Peer: std::marker::Send + std::marker::Sync + 'static {
-        /// Server streaming response type for the Foreground method.
-        type ForegroundStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::PeerFrame, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Requests that a client waits for, and membership.
-        async fn foreground(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
-        ) -> std::result::Result<tonic::Response<Self::ForegroundStream>, tonic::Status>;
-        /// Server streaming response type for the Background method.
-        type BackgroundStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::PeerFrame, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Hints, repair and anti-entropy.
-        async fn background(
-            &self,
-            request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
-        ) -> std::result::Result<tonic::Response<Self::BackgroundStream>, tonic::Status>;
-        /// Finds a script that a Redis client has loaded at this node, or forgets them all.
-        async fn script(
-            &self,
-            request: tonic::Request<super::ScriptRequest>,
-        ) -> std::result::Result<tonic::Response<super::ScriptReply>, tonic::Status>;
-    }
-    #[derive(Debug)]
-    pub struct PeerServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> PeerServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for PeerServer<T>
-    where
-        T: Peer,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/driftkv.v1.Peer/Foreground" => {
-                    #[allow(non_camel_case_types)]
-                    struct ForegroundSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::StreamingService<super::PeerFrame>
-                    for ForegroundSvc<T> {
-                        type Response = super::PeerFrame;
-                        type ResponseStream = T::ForegroundStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Peer>::foreground(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ForegroundSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/driftkv.v1.Peer/Background" => {
-                    #[allow(non_camel_case_types)]
-                    struct BackgroundSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::StreamingService<super::PeerFrame>
-                    for BackgroundSvc<T> {
-                        type Response = super::PeerFrame;
-                        type ResponseStream = T::BackgroundStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Peer>::background(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BackgroundSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/driftkv.v1.Peer/Script" => {
-                    #[allow(non_camel_case_types)]
-                    struct ScriptSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::UnaryService<super::ScriptRequest>
-                    for ScriptSvc<T> {
-                        type Response = super::ScriptReply;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ScriptRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Peer>::script(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ScriptSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for PeerServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "driftkv.v1.Peer";
-    impl<T> tonic::server::NamedService for PeerServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {
     #[prost(fixed64, tag = "1")]
     pub incarnation: u64,
@@ -3804,6 +2605,9 @@ pub struct StatusReply {
     /// "displaced" (it is a copy or has moved, and waits for Meet)
     #[prost(string, tag = "8")]
     pub state: ::prost::alloc::string::String,
+    /// Whether a node that is "serving" can work. A stalled one has no status: it answers DEADLINE_EXCEEDED at once.
+    #[prost(enumeration = "Health", tag = "50")]
+    pub health: i32,
     #[prost(message, repeated, tag = "9")]
     pub peers: ::prost::alloc::vec::Vec<PeerStatus>,
     #[prost(message, repeated, tag = "10")]
@@ -4265,6 +3069,9 @@ pub struct PeerStatus {
     /// Whether requests are sent to it. The node's own evidence decides first, then the rumour.
     #[prost(bool, tag = "4")]
     pub is_reachable: bool,
+    /// what it has last said of itself
+    #[prost(enumeration = "Health", tag = "15")]
+    pub health: i32,
     /// what SWIM says: "alive", "suspect", "down", "unknown"
     #[prost(string, tag = "5")]
     pub rumour: ::prost::alloc::string::String,
@@ -4651,6 +3458,51 @@ impl Duty {
             "DUTY_OWN" => Some(Self::Own),
             "DUTY_DRAIN" => Some(Self::Drain),
             "DUTY_LEAVE" => Some(Self::Leave),
+            _ => None,
+        }
+    }
+}
+/// How well a node can work, from the best to the worst. Jobs go to the nodes with the best health.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Health {
+    /// also if its release reports no health
+    Working = 0,
+    /// it works, but was sick a moment ago
+    Recovering = 1,
+    /// it reads, and passes writes on
+    IndexFull = 2,
+    /// it reads, and passes writes on
+    DiskFull = 3,
+    /// it reaches too few members for a quorum
+    CutOff = 4,
+    /// its disk ends no sync
+    Stalled = 5,
+}
+impl Health {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Working => "HEALTH_WORKING",
+            Self::Recovering => "HEALTH_RECOVERING",
+            Self::IndexFull => "HEALTH_INDEX_FULL",
+            Self::DiskFull => "HEALTH_DISK_FULL",
+            Self::CutOff => "HEALTH_CUT_OFF",
+            Self::Stalled => "HEALTH_STALLED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "HEALTH_WORKING" => Some(Self::Working),
+            "HEALTH_RECOVERING" => Some(Self::Recovering),
+            "HEALTH_INDEX_FULL" => Some(Self::IndexFull),
+            "HEALTH_DISK_FULL" => Some(Self::DiskFull),
+            "HEALTH_CUT_OFF" => Some(Self::CutOff),
+            "HEALTH_STALLED" => Some(Self::Stalled),
             _ => None,
         }
     }
@@ -6364,6 +5216,1216 @@ pub mod admin_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "driftkv.v1.Admin";
     impl<T> tonic::server::NamedService for AdminServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScriptRequest {
+    /// 20 bytes; empty: forget all scripts
+    #[prost(bytes = "bytes", tag = "1")]
+    pub sha1: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScriptReply {
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub text: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// The first frame in either direction of a stream.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Handshake {
+    /// 1
+    #[prost(uint32, tag = "1")]
+    pub protocol: u32,
+    #[prost(fixed64, tag = "2")]
+    pub incarnation: u64,
+    /// 16 bytes; must be the same on both sides
+    #[prost(bytes = "bytes", tag = "3")]
+    pub cluster_id: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "4")]
+    pub boot: u64,
+    #[prost(uint64, tag = "5")]
+    pub synced_commit: u64,
+    #[prost(uint64, tag = "6")]
+    pub layout_version: u64,
+    /// the incarnation that the dialling node wants to reach
+    #[prost(fixed64, tag = "7")]
+    pub to: u64,
+    /// from the listening node: why it ends the stream
+    #[prost(string, tag = "8")]
+    pub refusal: ::prost::alloc::string::String,
+    /// from 2 on the node can change its layout, from 3 on it reaps, from 4 on it knows maps,
+    #[prost(uint32, tag = "9")]
+    pub level: u32,
+    /// and from 5 on it pauses them
+    ///
+    /// of this boot, as in BootMark; 0: the release does not send it
+    #[prost(fixed64, tag = "10")]
+    pub nonce: u64,
+    /// from the dialling node: the address at which it looks for `to`
+    #[prost(string, tag = "11")]
+    pub dialled: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PeerFrame {
+    #[prost(message, optional, tag = "1")]
+    pub handshake: ::core::option::Option<Handshake>,
+    #[prost(message, repeated, tag = "2")]
+    pub envelopes: ::prost::alloc::vec::Vec<Envelope>,
+    /// a part of one envelope that is too large for a frame
+    #[prost(message, optional, tag = "3")]
+    pub fragment: ::core::option::Option<Fragment>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Fragment {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(uint32, tag = "2")]
+    pub index: u32,
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub data: ::prost::bytes::Bytes,
+}
+/// One message, with the fields that every message carries.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Envelope {
+    #[prost(uint64, tag = "1")]
+    pub layout_version: u64,
+    #[prost(uint64, tag = "2")]
+    pub boot: u64,
+    /// the sender's last synced commit
+    #[prost(uint64, tag = "3")]
+    pub synced_commit: u64,
+    /// Set in a Forward, Replicate or Fetch that serves a request whose trace is recorded.
+    #[prost(string, tag = "4")]
+    pub traceparent: ::prost::alloc::string::String,
+    /// In a request about a partition: the version that last changed its owners in the sender's layout.
+    /// 0: version 1, or there is no partition.
+    #[prost(uint64, tag = "5")]
+    pub row: u64,
+    /// In a message with a state or a put: the newest mark that the sender had when it made the message.
+    #[prost(message, optional, tag = "6")]
+    pub stamp: ::core::option::Option<ReapMark>,
+    /// as in the sender's Handshake
+    #[prost(fixed64, tag = "7")]
+    pub nonce: u64,
+    /// How well the sender can work, and how often that has changed in its boot. Both are missing until it has.
+    #[prost(enumeration = "Health", tag = "8")]
+    pub health: i32,
+    #[prost(uint64, tag = "9")]
+    pub health_changes: u64,
+    #[prost(
+        oneof = "envelope::Message",
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42"
+    )]
+    pub message: ::core::option::Option<envelope::Message>,
+}
+/// Nested message and enum types in `Envelope`.
+pub mod envelope {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Message {
+        #[prost(message, tag = "10")]
+        FenceAsk(super::FenceAsk),
+        #[prost(message, tag = "11")]
+        FenceAnswer(super::FenceAnswer),
+        #[prost(bytes, tag = "12")]
+        Swim(::prost::bytes::Bytes),
+        #[prost(message, tag = "13")]
+        LayoutAsk(super::LayoutAsk),
+        #[prost(message, tag = "14")]
+        LayoutGive(super::LayoutGive),
+        #[prost(message, tag = "15")]
+        Forward(super::Forward),
+        #[prost(message, tag = "16")]
+        ForwardReply(super::ForwardReply),
+        #[prost(message, tag = "17")]
+        Replicate(super::Replicate),
+        #[prost(message, tag = "18")]
+        ReplicateAck(super::ReplicateAck),
+        #[prost(message, tag = "19")]
+        ReplicateRefused(super::ReplicateRefused),
+        #[prost(message, tag = "20")]
+        Fetch(super::Fetch),
+        #[prost(message, tag = "21")]
+        FetchReply(super::FetchReply),
+        #[prost(message, tag = "22")]
+        FetchRefused(super::FetchRefused),
+        #[prost(message, tag = "23")]
+        TreeRoot(super::TreeRoot),
+        #[prost(message, tag = "24")]
+        TreeSame(super::TreeSame),
+        #[prost(message, tag = "25")]
+        TreeBranches(super::TreeBranches),
+        #[prost(message, tag = "26")]
+        TreeLeaves(super::TreeLeaves),
+        #[prost(message, tag = "27")]
+        TreeKeys(super::TreeKeys),
+        #[prost(message, tag = "28")]
+        TreeWant(super::TreeWant),
+        #[prost(message, tag = "29")]
+        LayoutHave(super::LayoutHave),
+        #[prost(message, tag = "30")]
+        Prepare(super::Prepare),
+        #[prost(message, tag = "31")]
+        Promise(super::Promise),
+        #[prost(message, tag = "32")]
+        Accept(super::Accept),
+        #[prost(message, tag = "33")]
+        Accepted(super::Accepted),
+        #[prost(message, tag = "34")]
+        Outvoted(super::Outvoted),
+        #[prost(message, tag = "35")]
+        LeadAsk(super::LeadAsk),
+        #[prost(message, tag = "36")]
+        LeadTell(super::LeadTell),
+        #[prost(message, tag = "37")]
+        LeadTake(super::LeadTake),
+        #[prost(message, tag = "38")]
+        Move(super::Move),
+        #[prost(message, tag = "39")]
+        Reap(super::Reap),
+        #[prost(message, tag = "40")]
+        Notify(super::Notify),
+        #[prost(message, tag = "41")]
+        Handover(super::Handover),
+        #[prost(message, tag = "42")]
+        Relay(super::Relay),
+    }
+}
+/// Asks a member to finish the Redis transactions that it should no longer run, or says that it has.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Handover {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(bool, tag = "2")]
+    pub is_answer: bool,
+    /// the node that asks takes no more transactions
+    #[prost(bool, tag = "3")]
+    pub is_stopping: bool,
+}
+/// The marks of the sender's last boots, at most 16, the running one last.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FenceAsk {
+    #[prost(message, repeated, tag = "1")]
+    pub boots: ::prost::alloc::vec::Vec<BootMark>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BootMark {
+    #[prost(uint64, tag = "1")]
+    pub boot: u64,
+    /// Random. It differs from that of another boot with the same count on a copy of the disk.
+    #[prost(fixed64, tag = "2")]
+    pub nonce: u64,
+    /// the newest commit when the next boot began
+    #[prost(uint64, tag = "3")]
+    pub end: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FenceAnswer {
+    /// the boot that asked
+    #[prost(uint64, tag = "1")]
+    pub asked_boot: u64,
+    /// the newest progress that was seen of the asking node
+    #[prost(uint64, tag = "2")]
+    pub seen_boot: u64,
+    #[prost(uint64, tag = "3")]
+    pub seen_commit: u64,
+    /// the marks do not contain that progress: the disk was rolled back
+    #[prost(bool, tag = "4")]
+    pub is_behind: bool,
+    /// the nonce of the boot that asked; absent before 0.4.0
+    #[prost(fixed64, optional, tag = "5")]
+    pub asked_nonce: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LayoutAsk {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LayoutGive {
+    /// core's own versioned encoding
+    #[prost(bytes = "bytes", tag = "1")]
+    pub layout: ::prost::bytes::Bytes,
+}
+/// The sender has the version that the envelope names on disk.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LayoutHave {}
+/// Paxos among the members of the newest layout, for the version after it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Ballot {
+    #[prost(uint64, tag = "1")]
+    pub round: u64,
+    #[prost(fixed64, tag = "2")]
+    pub nonce: u64,
+    #[prost(fixed64, tag = "3")]
+    pub proposer: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Prepare {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(message, optional, tag = "2")]
+    pub ballot: ::core::option::Option<Ballot>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Promise {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(message, optional, tag = "2")]
+    pub ballot: ::core::option::Option<Ballot>,
+    /// missing: nothing was accepted before
+    #[prost(message, optional, tag = "3")]
+    pub accepted: ::core::option::Option<Ballot>,
+    /// what was accepted under that ballot
+    #[prost(bytes = "bytes", tag = "4")]
+    pub layout: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Accept {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(message, optional, tag = "2")]
+    pub ballot: ::core::option::Option<Ballot>,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub layout: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Accepted {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(message, optional, tag = "2")]
+    pub ballot: ::core::option::Option<Ballot>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Outvoted {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(message, optional, tag = "2")]
+    pub ballot: ::core::option::Option<Ballot>,
+    #[prost(message, optional, tag = "3")]
+    pub promised: ::core::option::Option<Ballot>,
+}
+/// In clusters with a leader: who hears it, and who has the same data.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeadAsk {
+    /// the time of the sender, which the answer repeats
+    #[prost(uint64, tag = "1")]
+    pub at: u64,
+    #[prost(uint32, repeated, tag = "2")]
+    pub partition: ::prost::alloc::vec::Vec<u32>,
+    /// of the hash tree of each of these partitions
+    #[prost(fixed64, repeated, tag = "3")]
+    pub root: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeadTell {
+    #[prost(uint64, tag = "1")]
+    pub at: u64,
+    /// the sender leads, or has heard the leader lately
+    #[prost(bool, tag = "2")]
+    pub hears_leader: bool,
+    /// only from the leader
+    #[prost(message, optional, tag = "3")]
+    pub books: ::core::option::Option<LeadBooks>,
+    /// the partitions in which both sides have the same data
+    #[prost(uint32, repeated, tag = "4")]
+    pub same: ::prost::alloc::vec::Vec<u32>,
+}
+/// What the leader knows of the data of the asker.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeadBooks {
+    /// another one if it has lost track of the asker
+    #[prost(fixed64, tag = "1")]
+    pub number: u64,
+    /// for how long the asker may have missed something
+    #[prost(uint64, tag = "2")]
+    pub lag_ms: u64,
+}
+/// The sender leads no more, and asks the receiver to take over.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LeadTake {}
+/// While members and owners change. Listings read partitions in the same way.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Move {
+    #[prost(oneof = "r#move::Kind", tags = "1, 2, 3, 4, 5")]
+    pub kind: ::core::option::Option<r#move::Kind>,
+}
+/// Nested message and enum types in `Move`.
+pub mod r#move {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        CopyAsk(super::CopyAsk),
+        #[prost(message, tag = "2")]
+        CopyGive(super::CopyGive),
+        #[prost(message, tag = "3")]
+        Tell(super::MoveTell),
+        #[prost(message, tag = "4")]
+        MemoryAsk(super::MemoryAsk),
+        #[prost(message, tag = "5")]
+        MemoryGive(super::MemoryGive),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyAsk {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(uint32, tag = "2")]
+    pub partition: u32,
+    /// from the last answer; empty: from the start
+    #[prost(bytes = "bytes", tag = "3")]
+    pub cursor: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "4")]
+    pub bytes_max: u32,
+    /// only from a listing; release 0.3.0 ignores it, and gives all records
+    #[prost(message, optional, tag = "10")]
+    pub listing: ::core::option::Option<ListFilter>,
+    /// only from a node that heals the record at the cursor: the item hash of that record
+    #[prost(fixed64, optional, tag = "11")]
+    pub damaged_item: ::core::option::Option<u64>,
+}
+/// What a listing wants.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListFilter {
+    /// unset: all buckets
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub bucket: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub prefix: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "3")]
+    pub omits_values: bool,
+    #[prost(bool, tag = "4")]
+    pub omits_maps: bool,
+    /// the hash will do for a large state that shows something for ever
+    #[prost(bool, tag = "5")]
+    pub takes_stubs: bool,
+    #[prost(bool, tag = "6")]
+    pub omits_redis: bool,
+    #[prost(bool, tag = "7")]
+    pub only_redis: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CopyGive {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    /// by storage key
+    #[prost(message, repeated, tag = "2")]
+    pub states: ::prost::alloc::vec::Vec<CopyPair>,
+    /// of covered puts
+    #[prost(message, repeated, tag = "3")]
+    pub notes: ::prost::alloc::vec::Vec<CopyPair>,
+    /// empty: this was the last part
+    #[prost(bytes = "bytes", tag = "4")]
+    pub cursor: ::prost::bytes::Bytes,
+    /// the answer to a listing, in place of the three fields above
+    #[prost(message, optional, tag = "10")]
+    pub listing: ::core::option::Option<ListPart>,
+    /// only in the answer to a node that heals a record
+    #[prost(message, optional, tag = "11")]
+    pub witness: ::core::option::Option<Witness>,
+}
+/// What a reader adds when it gives its first record at the position of a damaged one. Release 0.3.0 adds nothing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Witness {
+    /// the covered puts of that key
+    #[prost(bytes = "bytes", tag = "1")]
+    pub applied: ::prost::bytes::Bytes,
+    /// under a leader, those that its newest write has covered
+    #[prost(bytes = "bytes", tag = "2")]
+    pub newest: ::prost::bytes::Bytes,
+    /// it has stored the damaged state, and has lost nothing of it since
+    #[prost(bool, tag = "3")]
+    pub has_superseded: bool,
+    /// it cannot read its own record, so this answer does not count
+    #[prost(bool, tag = "4")]
+    pub is_damaged: bool,
+}
+/// The wanted keys of a partition, from the cursor of the question to `end`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPart {
+    #[prost(message, repeated, tag = "1")]
+    pub states: ::prost::alloc::vec::Vec<ListedState>,
+    /// a place on the ring; empty: the end of the partition
+    #[prost(bytes = "bytes", tag = "2")]
+    pub end: ::prost::bytes::Bytes,
+    /// the part would begin with a damaged record, so this answer does not count
+    #[prost(bool, tag = "3")]
+    pub is_damaged: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListedState {
+    /// the storage key
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// of the state as it is stored
+    #[prost(fixed64, tag = "2")]
+    pub hash: u64,
+    /// with empty values unless they are wanted; empty: a stub
+    #[prost(bytes = "bytes", tag = "3")]
+    pub state: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyPair {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: ::prost::bytes::Bytes,
+}
+/// What the sender has on disk under this version of the layout.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MoveTell {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    /// the partitions that it joins and has copied whole
+    #[prost(uint32, repeated, tag = "2")]
+    pub copied: ::prost::alloc::vec::Vec<u32>,
+    /// it has neither partitions nor hints
+    #[prost(bool, tag = "3")]
+    pub is_empty: bool,
+}
+/// A new member learns what the others remember for the rollback fence.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemoryAsk {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MemoryGive {
+    #[prost(message, repeated, tag = "1")]
+    pub seen: ::prost::alloc::vec::Vec<MemberSeen>,
+    /// false: the sender is new itself, and still asks
+    #[prost(bool, tag = "2")]
+    pub is_whole: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberSeen {
+    #[prost(fixed64, tag = "1")]
+    pub incarnation: u64,
+    #[prost(uint32, tag = "2")]
+    pub boot: u32,
+    #[prost(fixed64, tag = "3")]
+    pub nonce: u64,
+    #[prost(uint64, tag = "4")]
+    pub commit: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Forward {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    /// core's own versioned encoding of a client put
+    #[prost(bytes = "bytes", tag = "2")]
+    pub put: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "3")]
+    pub remaining_ms: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForwardReply {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    /// core's own versioned encoding
+    #[prost(bytes = "bytes", tag = "2")]
+    pub outcome: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Replicate {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub key: ::prost::bytes::Bytes,
+    /// core's own versioned encoding; always the whole state of the key
+    #[prost(bytes = "bytes", tag = "4")]
+    pub state: ::prost::bytes::Bytes,
+    /// the primary it is held for; 0: for the receiver itself
+    #[prost(fixed64, tag = "5")]
+    pub hint_for: u64,
+    #[prost(uint32, tag = "6")]
+    pub remaining_ms: u32,
+    /// 0 put, 1 read repair, 2 handoff, 3 anti-entropy
+    #[prost(uint32, tag = "7")]
+    pub purpose: u32,
+    /// Puts that the state has covered, in core's own versioned encoding. Empty: none.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub applied: ::prost::bytes::Bytes,
+    /// of a put: the region from which exactly this state has come; 0: none
+    #[prost(fixed64, tag = "9")]
+    pub from_region: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplicateAck {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    /// of the state that was sent
+    #[prost(fixed64, tag = "2")]
+    pub state_hash: u64,
+}
+/// Reasons of refusals, here and in FetchRefused: 1 not ready, 2 not an owner, 3 no room for hints,
+/// 4 the time was over, 5 malformed, 6 the receiver goes by a newer row.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplicateRefused {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(uint32, tag = "2")]
+    pub reason: u32,
+    /// It lacks the key, and its index has no room for another one. The reason is then 1, because a release
+    /// without this field would take 3 for a full disk, and refuse overwrites too.
+    #[prost(bool, tag = "3")]
+    pub is_index_full: bool,
+    /// its record of the key is damaged; the reason is then 1
+    #[prost(bool, tag = "4")]
+    pub is_damaged: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Fetch {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub key: ::prost::bytes::Bytes,
+    /// hash of the state that the asker holds, which is not sent again
+    #[prost(fixed64, tag = "4")]
+    pub known_hash: u64,
+    /// asks whether this put was applied; empty: asks nothing
+    #[prost(bytes = "bytes", tag = "5")]
+    pub request_id: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "6")]
+    pub remaining_ms: u32,
+    /// answer from the hints for this key
+    #[prost(bool, tag = "7")]
+    pub as_fallback: bool,
+    /// the asker looks for the put in the state itself, so only a note of it matters
+    #[prost(bool, tag = "8")]
+    pub is_first_attempt: bool,
+    /// the asker wants a Notify if the key is saved within ten seconds
+    #[prost(bool, tag = "9")]
+    pub is_watched: bool,
+}
+/// The sender has saved a key that the receiver watches.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Notify {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FetchReply {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(bool, tag = "2")]
+    pub is_same: bool,
+    /// empty: the key is absent
+    #[prost(bytes = "bytes", tag = "3")]
+    pub state: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "4")]
+    pub was_applied: bool,
+    #[prost(bool, tag = "5")]
+    pub as_fallback: bool,
+    /// what is known of that put, in core's own versioned encoding
+    #[prost(bytes = "bytes", tag = "6")]
+    pub applied: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FetchRefused {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(uint32, tag = "2")]
+    pub reason: u32,
+    /// its record of the key is damaged; the reason is then 1
+    #[prost(bool, tag = "3")]
+    pub is_damaged: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TreeRoot {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    #[prost(uint64, tag = "2")]
+    pub round: u64,
+    #[prost(fixed64, tag = "3")]
+    pub root: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TreeSame {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    #[prost(uint64, tag = "2")]
+    pub round: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TreeBranches {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    #[prost(uint64, tag = "2")]
+    pub round: u64,
+    #[prost(fixed64, repeated, tag = "3")]
+    pub branches: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TreeLeaves {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    #[prost(uint64, tag = "2")]
+    pub round: u64,
+    #[prost(uint32, repeated, tag = "3")]
+    pub index: ::prost::alloc::vec::Vec<u32>,
+    #[prost(fixed64, repeated, tag = "4")]
+    pub leaf: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TreeKeys {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    #[prost(uint64, tag = "2")]
+    pub round: u64,
+    #[prost(uint32, repeated, tag = "3")]
+    pub leaf: ::prost::alloc::vec::Vec<u32>,
+    #[prost(message, repeated, tag = "4")]
+    pub keys: ::prost::alloc::vec::Vec<KeyHash>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyHash {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub storage_key: ::prost::bytes::Bytes,
+    #[prost(fixed64, tag = "2")]
+    pub state_hash: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TreeWant {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    #[prost(uint64, tag = "2")]
+    pub round: u64,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub storage_key: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// Removes what was deleted or has expired, once no member holds an older state.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Reap {
+    /// of ask, free and old_mark
+    #[prost(message, optional, tag = "6")]
+    pub mark: ::core::option::Option<ReapMark>,
+    #[prost(oneof = "reap::Kind", tags = "1, 2, 3, 4, 5, 7, 8, 9")]
+    pub kind: ::core::option::Option<reap::Kind>,
+}
+/// Nested message and enum types in `Reap`.
+pub mod reap {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        Offer(super::ReapKeys),
+        #[prost(message, tag = "2")]
+        Ask(super::ReapKeys),
+        #[prost(message, tag = "3")]
+        Free(super::ReapFree),
+        #[prost(message, tag = "4")]
+        Drop(super::ReapKeys),
+        /// refuses a message with a lower stamp than `mark`; its operation, or 0
+        #[prost(uint64, tag = "5")]
+        OldMark(u64),
+        #[prost(message, tag = "7")]
+        Pause(super::ReapPause),
+        #[prost(message, tag = "8")]
+        Paused(super::ReapPaused),
+        /// the operation of the pause
+        #[prost(uint64, tag = "9")]
+        Resume(u64),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapPause {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub key: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapPaused {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(bool, tag = "2")]
+    pub is_refused: bool,
+    /// missing while requests for the map are under way
+    #[prost(fixed64, optional, tag = "3")]
+    pub item_hash: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapMark {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(uint64, tag = "2")]
+    pub op: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReapKeys {
+    #[prost(message, repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<ReapKey>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapKey {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(fixed64, tag = "3")]
+    pub state_hash: u64,
+    #[prost(uint64, tag = "4")]
+    pub expires_ms: u64,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub retries: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapFree {
+    #[prost(bool, repeated, tag = "1")]
+    pub granted: ::prost::alloc::vec::Vec<bool>,
+}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod peer_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct PeerClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl PeerClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> PeerClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PeerClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            PeerClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Requests that a client waits for, and membership.
+        pub async fn foreground(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::PeerFrame>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::PeerFrame>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/driftkv.v1.Peer/Foreground",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("driftkv.v1.Peer", "Foreground"));
+            self.inner.streaming(req, path, codec).await
+        }
+        /// Hints, repair and anti-entropy.
+        pub async fn background(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::PeerFrame>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::PeerFrame>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/driftkv.v1.Peer/Background",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("driftkv.v1.Peer", "Background"));
+            self.inner.streaming(req, path, codec).await
+        }
+        /// Finds a script that a Redis client has loaded at this node, or forgets them all.
+        pub async fn script(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScriptRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScriptReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Peer/Script");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Peer", "Script"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "grpc")]
+pub mod peer_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with PeerServer.
+    #[async_trait]
+    pub trait Peer: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the Foreground method.
+        type ForegroundStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::PeerFrame, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Requests that a client waits for, and membership.
+        async fn foreground(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
+        ) -> std::result::Result<tonic::Response<Self::ForegroundStream>, tonic::Status>;
+        /// Server streaming response type for the Background method.
+        type BackgroundStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::PeerFrame, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Hints, repair and anti-entropy.
+        async fn background(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
+        ) -> std::result::Result<tonic::Response<Self::BackgroundStream>, tonic::Status>;
+        /// Finds a script that a Redis client has loaded at this node, or forgets them all.
+        async fn script(
+            &self,
+            request: tonic::Request<super::ScriptRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScriptReply>, tonic::Status>;
+    }
+    #[derive(Debug)]
+    pub struct PeerServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> PeerServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for PeerServer<T>
+    where
+        T: Peer,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/driftkv.v1.Peer/Foreground" => {
+                    #[allow(non_camel_case_types)]
+                    struct ForegroundSvc<T: Peer>(pub Arc<T>);
+                    impl<T: Peer> tonic::server::StreamingService<super::PeerFrame>
+                    for ForegroundSvc<T> {
+                        type Response = super::PeerFrame;
+                        type ResponseStream = T::ForegroundStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::foreground(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ForegroundSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Peer/Background" => {
+                    #[allow(non_camel_case_types)]
+                    struct BackgroundSvc<T: Peer>(pub Arc<T>);
+                    impl<T: Peer> tonic::server::StreamingService<super::PeerFrame>
+                    for BackgroundSvc<T> {
+                        type Response = super::PeerFrame;
+                        type ResponseStream = T::BackgroundStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::background(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BackgroundSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Peer/Script" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScriptSvc<T: Peer>(pub Arc<T>);
+                    impl<T: Peer> tonic::server::UnaryService<super::ScriptRequest>
+                    for ScriptSvc<T> {
+                        type Response = super::ScriptReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScriptRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::script(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScriptSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for PeerServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "driftkv.v1.Peer";
+    impl<T> tonic::server::NamedService for PeerServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

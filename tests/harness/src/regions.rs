@@ -44,8 +44,18 @@ impl Link {
     /// Does the same for several buckets.
     pub async fn declare_all(clusters: [&Cluster; 2], buckets: &[&str]) -> Link {
         let link = Link::before(clusters);
+        link.balance(clusters);
+        link.introduce(clusters, buckets).await
+    }
+
+    /// Does the same, but all streams lead to the first nodes until [`Link::follow`] is called.
+    pub async fn declare_through_first_nodes(clusters: &[Cluster; 2], bucket: &str) -> Link {
+        Link::before(clusters.each_ref()).introduce(clusters.each_ref(), &[bucket]).await
+    }
+
+    async fn introduce(self, clusters: [&Cluster; 2], buckets: &[&str]) -> Link {
         for (own, other) in [(0, 1), (1, 0)] {
-            let (name, address) = (NAMES[other].to_owned(), link.addresses[other].to_string());
+            let (name, address) = (NAMES[other].to_owned(), self.addresses[other].to_string());
             let shared = |bucket: &&str| SharedBucket {
                 name: (*bucket).to_owned(),
                 regions: vec![name.clone()],
@@ -59,7 +69,7 @@ impl Link {
             clusters[own].all_reach_each_other().await;
             clusters[own].change(EditLayoutRequest { regions: Some(regions), ..EditLayoutRequest::default() }).await;
         }
-        link
+        self
     }
 
     fn before(clusters: [&Cluster; 2]) -> Link {
@@ -71,9 +81,7 @@ impl Link {
             }
             Action::Pass
         });
-        let link = Link { addresses: clusters.map(|cluster| relay.route(cluster.nodes[0].client)), relay, has_leaked };
-        link.balance(clusters);
-        link
+        Link { addresses: clusters.map(|cluster| relay.route(cluster.nodes[0].client)), relay, has_leaked }
     }
 
     /// Breaks all connections and refuses new ones, or ends that.

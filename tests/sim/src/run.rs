@@ -4,7 +4,8 @@
 //! changes of the layout (`operators`) and of the members (`churn`), and the faults (`faults`).
 //! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
 //! In others, disks are copied (`stale_copies`). Runs with `maps`, `redis` keys and `regions` have their own course.
-//! Every kind of run can have damaged records too (`damage`), and clients that watch (`world/watchers`).
+//! All these can have damaged records too (`damage`), and clients that watch (`world/watchers`).
+//! Runs with a lasting `sickness` check liveness.
 
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
@@ -38,6 +39,7 @@ mod regions;
 pub mod scenes;
 mod sequel;
 mod shape;
+mod sickness;
 mod stage;
 mod stale_copies;
 use churn::Churn;
@@ -51,12 +53,13 @@ use led::Led;
 use operators::Operators;
 use sequel::Cast;
 use shape::Shape;
+pub use sickness::Takeovers;
 use stale_copies::StaleCopies;
 
 const SAFETY_MS: u64 = 4_000;
 
 /// The kinds of clusters that a seed can stand for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::VariantArray)]
 pub enum Mode {
     /// Without a leader, and with the same members all the time.
     #[default]
@@ -75,11 +78,13 @@ pub enum Mode {
     Redis,
     /// With two or three regions that share a bucket.
     Regions,
+    /// With one node that stays sick, and whose jobs others must take over.
+    Sickness,
 }
 
 impl Mode {
-    /// All of them.
-    pub const ALL: [Mode; 8] = [
+    /// Those with random faults, to which damage and watches can be added.
+    pub const RANDOM: [Mode; 8] = [
         Mode::Leaderless,
         Mode::Leader,
         Mode::Members,
@@ -101,6 +106,7 @@ impl Mode {
             Mode::Maps => "maps",
             Mode::Redis => "redis",
             Mode::Regions => "regions",
+            Mode::Sickness => "sickness",
         }
     }
 }
@@ -151,12 +157,15 @@ pub struct Counts {
     pub damage: [usize; 6],
     /// Watches that have reported a change, and that have reported none.
     pub watches: [usize; 2],
+    /// How long the jobs of sick nodes have waited.
+    pub takeovers: Takeovers,
 }
 
 impl Counts {
     /// Adds the numbers of another run.
     pub fn add(&mut self, mut other: Counts) {
         self.regions.all().zip(other.regions.all()).for_each(|(sum, more)| *sum += *more);
+        self.takeovers.add(other.takeovers);
         self.puts += other.puts;
         self.acknowledged += other.acknowledged;
         self.gets += other.gets;
@@ -213,6 +222,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
         Mode::Maps => return maps::run(seed, options),
         Mode::Redis => return redis::run(seed, options),
         Mode::Regions => return regions::run(seed, options),
+        Mode::Sickness => return sickness::run(seed, options),
     };
     let shape = if shape.hides_rollback { shape } else { shape.with_hardships(seed) };
     if shape.is_leader_mode {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use driftkv_core::causality::State;
 use driftkv_core::config::{ClusterConfig, Mode};
-use driftkv_core::effect::{DamagedKey, Failure, Input, Reply};
+use driftkv_core::effect::{DamagedKey, Failure, Health, Input, Reply};
 use driftkv_core::id::{CommitNo, Incarnation, Key, RequestId};
 use driftkv_core::layout::Member;
 use driftkv_core::message::Message;
@@ -86,6 +86,8 @@ pub struct Tuning {
     pub regions: Option<RegionTuning>,
     /// Whether a script decides everything. No message is then lost, late or doubled by chance.
     pub is_scripted: bool,
+    /// Whether nodes wait as long as real ones. Otherwise their timers are shortened, so that more happens in a run.
+    pub has_default_timers: bool,
 }
 
 /// An event that will happen at a certain time.
@@ -219,6 +221,11 @@ impl World {
         self.machines[node].node.as_ref().is_some_and(Node::is_serving)
     }
 
+    /// What a running node says of its health.
+    pub fn health(&self, node: usize) -> Health {
+        self.machines[node].node.as_ref().expect("the node runs").health()
+    }
+
     /// Whether no request is under way on any node of a wanted cluster.
     pub fn is_idle(&self) -> bool {
         self.present().into_iter().filter_map(|node| self.machines[node].node.as_ref()).all(Node::is_idle)
@@ -238,6 +245,7 @@ impl World {
         // Some requests live long enough to wait for the next leader.
         let is_patient = config.mode != Mode::Leaderless && self.seed.is_multiple_of(2);
         settings.timeout_ms = if is_patient { 3_000 } else { 600 };
+        (settings.stall_ms, settings.recovery_ms) = (720, 1_000);
         settings.hint_interval_ms = 200;
         settings.probe_interval_ms = 60;
         settings.tree_interval_ms = self.tuning.tree_interval_ms;
@@ -266,6 +274,12 @@ impl World {
             (settings.buckets, settings.serves_redis) = (self.buckets(node), true);
             (settings.reap_after_ms, settings.pending_keys_max) = (regions.reap_after_ms, regions.pending_keys_max);
             settings.full_sync_interval_ms = regions.full_sync_interval_ms;
+        }
+        if self.tuning.has_default_timers {
+            let Settings { seed, buckets, serves_redis, default_ttl_ms, reap_after_ms, dead_writers_max, .. } =
+                settings;
+            let usual = Settings::new(incarnation(node), config);
+            return Settings { seed, buckets, serves_redis, default_ttl_ms, reap_after_ms, dead_writers_max, ..usual };
         }
         settings
     }

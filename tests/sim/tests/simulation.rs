@@ -77,10 +77,15 @@ fn regions_keep_their_promises() {
     hold(200, &[mode(Mode::Regions)], |&Counts { mut regions, .. }| regions.all().all(|count| *count > 10));
 }
 
+#[test]
+fn the_jobs_of_a_sick_node_are_taken_over_in_time() {
+    hold(200, &[mode(Mode::Sickness)], |all| all.takeovers.is_complete());
+}
+
 /// Each mode has a test of its own, because one test for all would near the timeout on a slow machine.
 macro_rules! outlive_damage {
     ($($test:ident: $mode:ident,)*) => {
-        const _: [Mode; Mode::ALL.len()] = [$(Mode::$mode),*];
+        const _: [Mode; Mode::RANDOM.len()] = [$(Mode::$mode),*];
         $(#[test]
         fn $test() {
             outlives_damage(Mode::$mode);
@@ -107,7 +112,7 @@ fn outlives_damage(of: Mode) {
 
 #[test]
 fn in_each_mode_all_watchers_end_with_the_final_state() {
-    let options = Mode::ALL.map(|it| Options { has_watches: true, ..mode(it) });
+    let options = Mode::RANDOM.map(|it| Options { has_watches: true, ..mode(it) });
     hold(30, &options, |all| all.watches.iter().all(|count| *count > 300) && all.reaped[0] > 30);
 }
 

@@ -344,6 +344,7 @@ class RingReply(_message.Message):
     OWNERS_FIELD_NUMBER: _builtins.int
     LEADER_FIELD_NUMBER: _builtins.int
     ANSWERED_BY_FIELD_NUMBER: _builtins.int
+    IS_CUT_OFF_FIELD_NUMBER: _builtins.int
     LAST_WRITE_WINS_FIELD_NUMBER: _builtins.int
     version: _builtins.int
     """of the layout; it grows with each change"""
@@ -356,6 +357,8 @@ class RingReply(_message.Message):
     """the name of the node that takes all writes; empty in leaderless clusters"""
     answered_by: _builtins.str
     """the name of the node that sent this reply"""
+    is_cut_off: _builtins.bool
+    """that node reaches too few others for a quorum, so requests should go elsewhere"""
     @_builtins.property
     def nodes(self) -> _containers.RepeatedCompositeFieldContainer[Global___RingNode]: ...
     @_builtins.property
@@ -377,11 +380,12 @@ class RingReply(_message.Message):
         owners: _abc.Iterable[_builtins.int] | None = ...,
         leader: _builtins.str = ...,
         answered_by: _builtins.str = ...,
+        is_cut_off: _builtins.bool = ...,
         last_write_wins: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["answered_by", b"answered_by", "cluster_id", b"cluster_id", "last_write_wins", b"last_write_wins", "leader", b"leader", "nodes", b"nodes", "owners", b"owners", "partitions", b"partitions", "replication_factor", b"replication_factor", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["answered_by", b"answered_by", "cluster_id", b"cluster_id", "is_cut_off", b"is_cut_off", "last_write_wins", b"last_write_wins", "leader", b"leader", "nodes", b"nodes", "owners", b"owners", "partitions", b"partitions", "replication_factor", b"replication_factor", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

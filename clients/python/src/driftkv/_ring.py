@@ -176,7 +176,8 @@ class Router:
         with PROCESS.lock:
             member.is_probed = True
             expected = (member.cluster_id, member.name)
-            if reply is not None and (reply.cluster_id, reply.answered_by) == expected:
+            is_member = reply is not None and (reply.cluster_id, reply.answered_by) == expected
+            if reply is not None and is_member and not reply.is_cut_off:
                 member.is_usable, member.pause = True, _PAUSE_FIRST
             else:
                 member.probe_at = now + member.pause

@@ -85,15 +85,15 @@ fn adopt(known: &Known, probed: &mut Probed, ring: RingReply, is_from_given: boo
     view.ring.version
 }
 
-/// Makes `node` well whenever the right node answers at its address.
+/// Makes `node` well whenever the right node answers at its address, and is not cut off.
 async fn probe(node: Arc<Node>, (cluster_id, name, _): Identity) {
     let mut pause = PAUSE_FIRST;
     loop {
         let ring = node.ring(ASK_TIMEOUT).await;
-        if ring.is_ok_and(|ring| ring.cluster_id == cluster_id && ring.answered_by == name) {
+        if ring.is_ok_and(|ring| ring.cluster_id == cluster_id && ring.answered_by == name && !ring.is_cut_off) {
             let confirmed = tokio::time::Instant::now();
             node.confirm().await;
-            // A node that is cut off from its peers answers here but fails its requests, so its pauses keep growing.
+            // A node of an earlier release does not say that it is cut off, so its pauses keep growing.
             if confirmed.elapsed() > PAUSE_MAX {
                 pause = PAUSE_FIRST;
             }

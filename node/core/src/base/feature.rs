@@ -29,6 +29,8 @@ pub enum Feature {
     UserQuotas,
     /// Redis keys, and their handover between first owners.
     Redis,
+    /// Choosing the node for a job by its health.
+    Health,
     /// Layouts that declare regions.
     Regions,
     /// Times of writes that are finer than a millisecond.
@@ -41,6 +43,7 @@ impl Feature {
         match self {
             Feature::LayoutChanges => 2,
             Feature::Reaping | Feature::Expiry => 3,
+            Feature::Health => 6,
             Feature::Maps | Feature::LastWriteWins => 4,
             Feature::MapCompaction
             | Feature::Imports

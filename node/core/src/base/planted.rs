@@ -448,6 +448,50 @@ pub enum Bug {
     ForeignContextRefused,
     /// The pauses of a key go on doubling after a round that all have granted (Reaping).
     PausesGrowAcrossRounds,
+    /// A node does not notice that its disk ends no sync (Health).
+    StallUnnoticed,
+    /// A node does not notice that it has lost its peers (Health).
+    CutOffUnnoticed,
+    /// A process that stood still takes its jobs back at once (Health).
+    PauseUnnoticed,
+    /// A disk counts as stalled if some commit always waits for it (Health).
+    SlowDiskIsStalled,
+    /// A node loses its jobs with the first deadline that it misses (Health).
+    SuspectLosesJobs,
+    /// A node gets its jobs back as soon as it is well (Health).
+    JobsReturnAtOnce,
+    /// A message that was overtaken sets the health of its sender back (Health).
+    OldHealthReportHolds,
+    /// Nodes choose by health although a member does not (Health).
+    HealthBesideOldRelease,
+    /// A full node does not pass the writes of its clients on (Health).
+    FullNodeRefuses,
+    /// A stalled node lets its clients wait for their deadlines (Health).
+    StalledNodeKeepsClients,
+    /// A put goes to any owner that answers (Health).
+    SickOwnerCoordinates,
+    /// The first owner is the first one that answers (Health).
+    SickFirstOwnerStays,
+    /// The next first owner does not wait for the transactions of a sick one (Health).
+    TakeoverAsksNobody,
+    /// A full leader goes on leading (Health).
+    FullLeaderStays,
+    /// A leader with a slow disk answers heartbeats only after its syncs (Health).
+    SlowLeaderReplaced,
+    /// The first member that answers coordinates the moves (Health).
+    SickCoordinatorStays,
+    /// A joiner spends its questions on a stalled source (Health).
+    StalledSourceAsked,
+    /// The first reader that answers sends its partition to other regions (Health).
+    SickSenderStays,
+    /// A sender stays with a gateway that calls itself sick (Health).
+    SickGatewayKept,
+    /// A sender stays with a gateway that takes no states (Health).
+    RefusingGatewayKept,
+    /// A new stream to a silent gateway gets the whole timeout (Health).
+    SilentGatewayAwaited,
+    /// A sender never stops looking for a better gateway (Health).
+    RedialsForEver,
     /// `next_wake` omits the deadlines of operations.
     NoWakeForDeadlines,
     /// `next_wake` omits the next step of a change of the layout.

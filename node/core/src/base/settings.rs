@@ -24,6 +24,10 @@ pub struct Settings {
     /// Whether every get asks all N owners at once, as in the Dynamo paper. Otherwise most ask only R.
     pub gets_ask_all: bool,
     pub probe_interval_ms: u64,
+    /// A disk that ends no sync for so long is stalled.
+    pub stall_ms: u64,
+    /// How long a node that was sick must be well before it gets its jobs back.
+    pub recovery_ms: u64,
     pub hint_interval_ms: u64,
     pub tree_interval_ms: u64,
     pub verify_interval_ms: u64,
@@ -87,6 +91,8 @@ impl Settings {
             replica_timeout_ms: 500,
             gets_ask_all: false,
             probe_interval_ms: 250,
+            stall_ms: 3_000,
+            recovery_ms: 30_000,
             hint_interval_ms: 1_000,
             tree_interval_ms: 50,
             verify_interval_ms: 600_000,

@@ -98,7 +98,7 @@ impl Rebalancing {
         }
         MoveStatus {
             slots_left,
-            blocked_by: needed.into_iter().filter(|node| !shared.reaches(*node)).collect(),
+            blocked_by: needed.into_iter().filter(|node| !shared.reaches_disk(*node)).collect(),
             copying: self.copies.count_open(),
             sweeping: shared.leftovers.len() as u32,
             bytes_copied: self.copies.bytes,

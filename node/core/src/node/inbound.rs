@@ -37,6 +37,7 @@ impl Node {
         }
         rebalancing::ask_non_member(&mut self.shared, from, &envelope);
         self.shared.peers.hear(from, envelope.sender(), envelope.synced);
+        self.shared.hear_health(from, envelope.sender(), envelope.health);
         if envelope.message.is_answer() {
             self.shared.peers.hear_answer(from, self.shared.now());
         }

@@ -10,7 +10,9 @@ use crate::base::id::{ClusterId, Key, RequestId};
 use crate::data::store::MemStore;
 use crate::placement::layout::Member;
 use crate::serve::replica::load;
-use crate::shared::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply, Watched, Write};
+use crate::shared::effect::{
+    AdminReply, AdminRequest, Failure, Get, Intent, Peeked, Put, ReadMode, Reply, Watched, Write,
+};
 use crate::shared::message::{Envelope, Message};
 
 struct Net {
@@ -267,6 +269,7 @@ fn envelope_of(boot: u32, message: Message) -> Envelope {
         synced: CommitNo(1),
         trace: None,
         stamp: Default::default(),
+        health: Default::default(),
         row: 1,
         message,
     }

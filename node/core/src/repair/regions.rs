@@ -4,9 +4,10 @@
 //! 1. Each node greets each region, and the members link their buckets by the answers (`greetings`).
 //! 2. Every reader notes a changed record in its `backlog`, in the same commit. A `full_sync` stands for all records
 //!    of a partition.
-//! 3. The partition's first reachable reader sends the record as it is now (`sender`), under a fencing token
+//! 3. The partition's healthiest reader sends the record as it is now (`sender`), under a fencing token
 //!    (`tokens`). The other readers ask it what has arrived (`checks`).
 //! 4. The node that it reaches is the `gateway`. It puts each state, and looks up offered hashes (`lookups`).
+//!    A sick one is replaced (`redial`).
 //! 5. A client can wait until its write has arrived (`waits`).
 //!
 //! Invariant: what a reader holds of a shared key has reached each partner, or is in the reader's backlog, or is
@@ -20,6 +21,7 @@ mod gateway;
 mod greetings;
 mod lookups;
 mod partner;
+mod redial;
 mod sender;
 mod tokens;
 mod waits;
@@ -137,24 +139,25 @@ impl Regions {
     }
 
     fn on_reply(&mut self, store: &dyn Store, shared: &mut Shared, name: &str, reply: RegionReply) {
-        let RegionReply { op, token, answer } = reply;
-        let is_heard = match answer {
+        let RegionReply { op, token, is_sick, answer } = reply;
+        match answer {
             RegionAnswer::Refusal(why) => {
                 self.lose_stream(shared, name, format!("{name} refuses: {why:.400}"));
-                false
+                redial::give_up(shared, name);
             }
-            RegionAnswer::Greeting(greeting) => self.greetings.on_greeting(shared, name, op, greeting, token),
+            RegionAnswer::Greeting(greeting) => {
+                if !self.greetings.on_greeting(shared, name, op, greeting, token) {
+                    redial::hang_up(shared, name);
+                }
+            }
             RegionAnswer::Outcomes(outcomes, problem) => {
                 greetings::hear(shared, name, token);
                 if let Some(partner) = self.partners.values_mut().find(|partner| partner.name == name) {
                     partner.on_outcomes(store, shared, op, &outcomes, problem);
                 }
-                true
             }
-        };
-        if !is_heard {
-            greetings::hang_up(shared, name);
         }
+        redial::on_answer(shared, name, is_sick);
     }
 
     fn lose_stream(&mut self, shared: &mut Shared, name: &str, why: String) {
@@ -222,6 +225,7 @@ impl Regions {
         }
         self.upkeep.tick(&mut self.partners, store, shared, admission, healing);
         self.greetings.tick(shared, &self.partners, hints);
+        redial::tick(shared);
         self.tokens.tick(shared);
         self.lookups.tick(shared);
         self.waits.tick(shared, &mut self.post);
@@ -269,6 +273,7 @@ impl Regions {
         let others = [
             self.greetings.wake(),
             self.gateway.wake(shared),
+            shared.links.of.values().filter_map(|link| link.redial.answer_by).min(),
             self.tokens.wake(shared),
             self.lookups.wake(),
             self.waits.wake(),

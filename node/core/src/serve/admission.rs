@@ -1,7 +1,7 @@
 //! Disk admission decides which values the disk of this node still takes. Reads go on, and deletes do
 //! while the log has space for them (`admission/log.rs`).
 //!
-//! - Below the limit, the node refuses every value that a client puts. A value also needs space
+//! - Below the limit, the node coordinates no put of a value, but passes it on if others have space. A value needs space
 //!   beyond the limit, because compaction copies it before it frees the old copy,
 //!   and because other nodes may use the same volume.
 //! - The node takes the values that other nodes send it down to half of the limit. So a put that
@@ -23,11 +23,12 @@ mod log;
 use std::collections::BTreeMap;
 
 use crate::base::id::{Incarnation, Key};
+use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::data::causality::{Context, Dot, State};
 use crate::data::map::whole;
 use crate::shared::Shared;
-use crate::shared::effect::{Failure, Intent, Put, Reply};
+use crate::shared::effect::{Failure, Health, Intent, Put, Reply};
 pub use index::IndexAdmission;
 pub(crate) use index::is_void;
 use log::LogAdmission;
@@ -101,6 +102,17 @@ impl DiskAdmission {
         self.is_full
     }
 
+    /// The health of this node, as far as space decides it. A refusal counts before the next look confirms it.
+    pub(crate) fn health(&self) -> Health {
+        if self.is_full || self.free < self.needed {
+            Health::DiskFull
+        } else if self.index.status().is_full {
+            Health::IndexFull
+        } else {
+            Health::Working
+        }
+    }
+
     /// How many bytes must be free before clients may put.
     pub fn needed(&self) -> u64 {
         self.needed
@@ -137,9 +149,9 @@ impl DiskAdmission {
 
     /// Refuses a client's put if its value does not fit here, or if too few of the nodes that could
     /// keep it have space. Nothing was written yet.
-    pub(crate) fn check_put(&mut self, shared: &Shared, put: &Put) -> Result<(), Failure> {
+    pub(crate) fn check_put(&mut self, shared: &mut Shared, put: &Put) -> Result<(), Failure> {
         let Some(bytes) = put.write.bytes_added() else { return Ok(()) };
-        self.admit(bytes)?;
+        self.admit(bytes).inspect_err(|_| shared.assess_health(self.health()))?;
         let now = shared.now();
         self.others.retain(|_, until| *until > now);
         if self.others.is_empty() {
@@ -148,6 +160,16 @@ impl DiskAdmission {
         let count = takers(shared, put).filter(|node| !self.others.contains_key(node)).count();
         // The numbers of the other disks are not known here.
         if count < put.w as usize { Err(Failure::DiskFull { bytes_free: 0, bytes_reserved: 0 }) } else { Ok(()) }
+    }
+
+    /// Whether enough other nodes have space for a put that this one cannot take.
+    pub(crate) fn may_pass_on(&self, shared: &Shared, put: &Put) -> bool {
+        let has_space = |node: &Incarnation| {
+            let is_full = shared.monitor.reported(*node) >= Health::DiskFull || self.is_full_at(*node, shared.now());
+            *node != shared.me() && shared.is_present(*node) && !is_full
+        };
+        let needed = if shared.leader().is_some() { shared.majority_of_members() } else { put.w as usize };
+        takers(shared, put).filter(has_space).count() >= needed && !planted(Bug::FullNodeRefuses)
     }
 
     /// Judges a put at the moment of its write, because other writes may have come since it began.

@@ -3,7 +3,7 @@
 //!
 //! - Any node coordinates a get. A put is coordinated by a node on the key's preference list: by a
 //!   primary, or in sloppy mode, if none is reachable, by the first live fallback. Any other node
-//!   forwards it there.
+//!   forwards it there, and so does a sick primary if a healthier one is reachable.
 //! - A request whose time is over is refused before it costs a disk access.
 //! - A context that covers writes which cannot have happened is refused.
 //!
@@ -16,9 +16,10 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
+use crate::serve::admission::DiskAdmission;
 use crate::serve::quorum::Quorum;
 use crate::shared::Shared;
-use crate::shared::effect::{Failure, Request};
+use crate::shared::effect::{Failure, Health, Origin, Request};
 
 mod checks;
 mod forward;
@@ -46,7 +47,7 @@ pub(crate) enum Role {
 pub(crate) enum Route {
     Here(Role),
     Forward(Incarnation),
-    /// Here, but the last first owner of its Redis key may not have finished.
+    /// The first owner of its Redis key is late, or the last one may not have finished.
     Later,
     Nowhere,
 }
@@ -88,30 +89,45 @@ fn last_hopes(
     owners.into_iter().filter(may_help).collect()
 }
 
-impl Node {
-    pub(crate) fn route(&self, partition: PartitionId) -> Route {
-        if self.shared.is_primary(partition, self.shared.me())
-            || (planted(Bug::JoinerMints) && self.shared.stores(partition))
-        {
-            return Route::Here(Role::Primary);
-        }
-        let reachable = self.shared.primaries(partition).into_iter().filter(|p| self.shared.peers.is_reachable(*p));
-        // The first one with space is taken. One whose slot moves may be no primary when the put arrives.
-        let moves = |primary| self.shared.moving(partition).iter().any(|slot| slot.names(primary));
-        if let Some(primary) = reachable.min_by_key(|p| (self.admission.is_full_at(*p, self.shared.now()), moves(*p))) {
-            return Route::Forward(primary);
-        }
-        if !self.shared.is_sloppy() {
-            return Route::Nowhere;
-        }
-        let live = |node: &Incarnation| *node == self.shared.me() || self.shared.peers.is_reachable(*node);
-        match self.shared.fallbacks(partition).into_iter().find(live) {
-            Some(node) if node != self.shared.me() => Route::Forward(node),
-            Some(_) => Route::Here(Role::Fallback),
-            None => Route::Nowhere,
-        }
+/// Where a put runs that any replica may coordinate.
+fn route(shared: &Shared, admission: &DiskAdmission, origin: Origin, partition: PartitionId) -> Route {
+    let me = shared.me();
+    let is_owner = shared.is_primary(partition, me) || (planted(Bug::JoinerMints) && shared.stores(partition));
+    if is_owner && (!shared.health().is_sick() || matches!(origin, Origin::Forwarded { .. })) {
+        return Route::Here(Role::Primary);
     }
+    let reachable = shared.primaries(partition).into_iter().filter(|owner| shared.reaches(*owner));
+    match any_owner(shared, admission, partition, reachable) {
+        Some(owner) if owner == me => return Route::Here(Role::Primary),
+        Some(owner) => return Route::Forward(owner),
+        None if !shared.is_sloppy() => return Route::Nowhere,
+        None => {}
+    }
+    let live = shared.fallbacks(partition).into_iter().filter(|node| shared.reaches(*node));
+    match live.min_by_key(|node| shared.health_of(*node).is_sick()) {
+        Some(node) if node != me => Route::Forward(node),
+        Some(_) => Route::Here(Role::Fallback),
+        None => Route::Nowhere,
+    }
+}
 
+/// The one of `owners` that suits a put best. Nodes need not agree on this choice, so one that recovers is good enough.
+pub(crate) fn any_owner(
+    shared: &Shared,
+    admission: &DiskAdmission,
+    partition: PartitionId,
+    owners: impl Iterator<Item = Incarnation>,
+) -> Option<Incarnation> {
+    let health = |owner| shared.health_of(owner).max(Health::Recovering);
+    // An owner whose slot moves may be none when the put arrives.
+    let moves = |owner| shared.moving(partition).iter().any(|slot| slot.names(owner));
+    owners.min_by_key(|&owner| {
+        let health = Some(health(owner)).filter(|_| !planted(Bug::SickOwnerCoordinates));
+        (health, owner != shared.me(), admission.is_full_at(owner, shared.now()), moves(owner))
+    })
+}
+
+impl Node {
     /// Lets the operations that wait for `peer` turn to other nodes. Forwards to it fail.
     pub(crate) fn on_peer_lost(&mut self, store: &mut dyn Store, peer: Incarnation) -> Result<(), StoreError> {
         let puts: Vec<u64> = self.puts.iter().filter(|(_, p)| p.waiting.waits_for(peer)).map(|(op, _)| *op).collect();

@@ -1,7 +1,7 @@
 //! Chooses the owner that runs a transaction. One whose replies depend on what it finds goes to the *first owner*: the
-//! first reader in its row that can be reached and is not stopping. They are exact while all nodes agree who that is.
+//! first of the healthiest readers in its row that are not stopping. They are exact while all nodes agree who that is.
 //!
-//! In a rollout or a move, nodes learn of a new first owner at different times. So that owner asks all members before
+//! Nodes learn of a new first owner at different times, whatever its cause. So that owner asks all members before
 //! it begins. Each answers once it knows as much, and has finished the transactions that are no longer its own. A
 //! stopping node asks too, so that no forward is under way when it ends.
 //!
@@ -15,9 +15,9 @@ use crate::base::id::{Incarnation, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::serve::admission::DiskAdmission;
-use crate::serve::coordinator::{Role, Route};
+use crate::serve::coordinator::{Role, Route, any_owner};
 use crate::shared::Shared;
-use crate::shared::effect::{Coordinator, Origin, Put};
+use crate::shared::effect::{Coordinator, Health, Origin, Put};
 use crate::shared::message::{Handover as Note, Message};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
@@ -36,6 +36,10 @@ pub(crate) struct Handover {
     /// The version of the layout under which the last round began. It holds for all rows that are not newer.
     settled: Option<u64>,
     round: Option<Round>,
+    /// How often the health of this node and that of its peers had changed at the last look.
+    health_changes: (u64, u64),
+    /// Whether that of a peer has changed since the last round began.
+    has_peer_changed: bool,
     /// Whether a round has ended in this boot. The first one also waits for the members that have no link yet.
     has_waited: bool,
     /// The peers that have said that they are stopping.
@@ -58,35 +62,60 @@ impl Handover {
     pub(crate) fn route(&mut self, shared: &mut Shared, admission: &DiskAdmission, origin: Origin, put: &Put) -> Route {
         let (partition, me) = (shared.partition_of(&put.key), shared.me());
         let is_owner = shared.is_primary(partition, me);
-        if put.write.coordinator() != Coordinator::FirstOwner || planted(Bug::AnyOwnerIncrements) {
-            let others = self.owners(shared, partition);
-            let other = others.min_by_key(|owner| admission.is_full_at(*owner, shared.now()));
-            return if is_owner { Route::Here(Role::Primary) } else { other.map_or(Route::Nowhere, Route::Forward) };
-        }
-        let Some(first) = self.owners(shared, partition).next() else { return Route::Nowhere };
+        let is_ordered = put.write.coordinator() == Coordinator::FirstOwner && !planted(Bug::AnyOwnerIncrements);
+        let answers = |owner: &Incarnation| *owner == me || shared.peers.is_answering(*owner, shared.now());
+        let chosen = match is_ordered {
+            true => self.first_owner(shared, partition),
+            false if is_owner && !shared.health().is_sick() => Some(me),
+            false => any_owner(shared, admission, partition, self.owners(shared, partition).filter(answers)),
+        };
+        let Some((chosen, answers)) = chosen.map(|owner| (owner, answers(&owner))) else { return Route::Nowhere };
         match origin {
-            _ if first == me && self.is_settled(shared, partition) => Route::Here(Role::Primary),
-            _ if first == me => Route::Later,
+            _ if chosen == me && (!is_ordered || self.is_settled(shared, partition)) => Route::Here(Role::Primary),
+            _ if chosen == me => Route::Later,
             Origin::Forwarded { from, .. } if is_owner && self.dispute(shared, from) => Route::Here(Role::Primary),
-            _ => Route::Forward(first),
+            // If that owner is silent for good, a forward would end with an unknown outcome.
+            _ if !answers => Route::Later,
+            _ => Route::Forward(chosen),
         }
     }
 
-    /// The readers that take transactions, in the order of their row.
+    /// The readers that are not stopping, in the order of their row.
     fn owners<'a>(&'a self, shared: &'a Shared, partition: PartitionId) -> impl Iterator<Item = Incarnation> + 'a {
         shared.primaries(partition).into_iter().filter(move |owner| match *owner == shared.me() {
             true => !shared.is_stopping,
-            false => shared.peers.is_answering(*owner, shared.now()) && !self.stopping.contains(owner),
+            false => !self.stopping.contains(owner),
         })
+    }
+
+    fn first_owner(&self, shared: &Shared, partition: PartitionId) -> Option<Incarnation> {
+        let present = self.owners(shared, partition).filter(|owner| shared.is_present(*owner));
+        shared.healthiest(present.take(if planted(Bug::SickFirstOwnerStays) { 1 } else { usize::MAX }))
     }
 
     /// Whether nobody else runs the transactions of this partition. If that is not known, a round finds out.
     fn is_settled(&mut self, shared: &mut Shared, partition: PartitionId) -> bool {
+        self.follow_health(shared);
         let since = shared.layout.as_ref().map_or(0, |layout| layout.since(partition));
-        if self.settled < Some(since) && self.round.is_none() {
+        // The head of a row keeps it while it works, whatever becomes of the others.
+        let may_inherit = self.has_peer_changed
+            && (shared.health() != Health::Working || shared.primaries(partition).first() != Some(&shared.me()));
+        let holds = |it: &Handover| it.settled >= Some(since) && !(may_inherit && it.has_peer_changed);
+        if !holds(self) && self.round.is_none() {
             self.begin_round(shared);
         }
-        self.settled >= Some(since) || planted(Bug::FirstOwnerAsksNobody)
+        holds(self) || planted(Bug::FirstOwnerAsksNobody)
+    }
+
+    /// A change of health may give rows to this node. Answers from before it say nothing about those.
+    fn follow_health(&mut self, shared: &Shared) {
+        let changes = (shared.outbox.health.changes, shared.monitor.peer_changes);
+        let before = std::mem::replace(&mut self.health_changes, changes);
+        if before != changes && !planted(Bug::TakeoverAsksNobody) {
+            (self.has_peer_changed, self.round) = (true, None);
+            self.settled.take_if(|_| before.0 != changes.0);
+            self.disputes.clear();
+        }
     }
 
     /// Notes that `from` takes this node for the first owner. Returns whether that has gone on for too long.
@@ -139,15 +168,18 @@ impl Handover {
             round.awaited.extend(shared.other_members());
         }
         // A member that only this node suspects does not know that, and may send a forward just before the end.
-        let may_forward =
-            |member| shared.is_stopping && shared.peers.may_be_slow(member) && !planted(Bug::StopForgetsSuspects);
+        let may_forward = |member| shared.peers.may_be_slow(member) && !planted(Bug::StopForgetsSuspects);
         round.awaited.retain(|member| match shared.peer_has(*member, Feature::Redis) {
-            Some(true) => shared.peers.is_answering(*member, shared.now()) || may_forward(*member),
+            Some(true) if shared.is_stopping => {
+                shared.peers.is_answering(*member, shared.now()) || may_forward(*member)
+            }
+            Some(true) => shared.is_present(*member),
             Some(false) => false,
             None => !self.has_waited,
         });
         if round.awaited.is_empty() || shared.now() >= round.until {
             (self.settled, self.round, self.has_waited) = (Some(round.version), None, true);
+            self.has_peer_changed = false;
         } else if shared.now() >= round.ask_at {
             round.ask_at = shared.now().plus(AGAIN_MS);
             let note = Note::Ask { op: round.op, is_stopping: shared.is_stopping };
@@ -178,7 +210,7 @@ impl Handover {
         if is_stopping && shared.is_member(from) && self.stopping.insert(from) && !shared.is_stopping {
             (self.settled, self.round) = (None, None);
         }
-        let is_own = |partition| self.owners(shared, partition).next() == Some(shared.me());
+        let is_own = |partition| self.first_owner(shared, partition) == Some(shared.me());
         let is_done = match is_stopping {
             true => !is_forwarding,
             false => {

@@ -3,7 +3,8 @@
 //!
 //! - The layout names the leader, and the members choose it as they choose every layout (`chain`). A new
 //!   leader is a new row, so a replica refuses whoever leads by an older version (`rows`).
-//! - If a majority has not heard the leader for a while (`lead/heartbeat`), one of them proposes itself.
+//! - If a majority has not heard the leader for a while (`lead/heartbeat`), one of them proposes itself. A full
+//!   leader asks another member to.
 //! - The *winner* of a state is its newest dot, by term, boot, epoch and counter. Others are left-overs of
 //!   earlier leaders, and the next write covers them.
 //! - The leader works on one request for a key at a time (`lead/task`). Before it shows a winner that
@@ -32,7 +33,9 @@ use crate::placement::layout::Leader;
 use crate::serve::coordinator::Forwards;
 use crate::shared::Shared;
 use crate::shared::effect::Origin;
+use crate::shared::message::Message;
 use crate::shared::operation::Owner;
+use crate::shared::outbox::Release;
 
 mod answer;
 mod catch_up;
@@ -78,6 +81,8 @@ pub(crate) struct Lead {
     retry_at: Time,
     /// Since when this node does not hear the leader.
     lost_since: Option<Time>,
+    /// When a full leader next asks another member to take over.
+    resign_at: Time,
     /// Since when this node reaches too few others for any leader.
     alone_since: Option<Time>,
 }
@@ -163,6 +168,12 @@ impl Lead {
         } else if is_lost && self.is_leader_lost(shared) && !shared.is_stopping {
             self.lost_since = Some(shared.now());
             return true;
+        } else if leader.incarnation == shared.me()
+            && shared.now() >= self.resign_at
+            && let Some(successor) = self.successor(shared)
+        {
+            self.resign_at = shared.now().plus(ELECTION_TIMEOUT_MS.0);
+            shared.outbox.send(Release::Now, successor, Message::LeadTake);
         }
         false
     }
@@ -179,6 +190,8 @@ impl Lead {
             self.ask_who_hears(shared);
         }
         let timeout_ms = ELECTION_TIMEOUT_MS.0 + shared.mixed(leader.term) % ELECTION_TIMEOUT_MS.1;
-        self.lost_since.is_some_and(|since| now >= since.plus(timeout_ms))
+        // A sick node lets all others go first.
+        let delay_ms = if shared.health().is_sick() { ELECTION_TIMEOUT_MS.1 } else { 0 };
+        self.lost_since.is_some_and(|since| now >= since.plus(timeout_ms + delay_ms))
     }
 }

@@ -148,7 +148,7 @@ impl Listings {
         }
         // A step without its stubs may read more than was fetched for it here. A peer fetches that before it answers.
         let prefers_me = step.takes_stubs == step.list.filter.omits_values;
-        asked.sort_by_key(|node| (*node != me && !shared.peers.is_reachable(*node), (*node == me) != prefers_me));
+        asked.sort_by_key(|node| (!shared.reaches_disk(*node), (*node == me) != prefers_me));
         asked.truncate(if step.asks_all { usize::MAX } else { step.list.r as usize });
         let is_left_over = step.list.is_local && shared.is_cleaning_up(partition);
         let timeout_ms = shared.settings.replica_timeout_ms * if step.asks_all { 4 } else { 1 };

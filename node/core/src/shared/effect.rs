@@ -13,6 +13,7 @@ mod write;
 
 use bytes::Bytes;
 
+pub use super::health::{Health, HealthReport};
 use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process};
 use crate::base::quota::QuotaUsage;
 use crate::base::time::Time;
@@ -157,6 +158,8 @@ pub struct PeerStatus {
     pub name: String,
     pub is_connected: bool,
     pub is_reachable: bool,
+    /// What it has last said of itself.
+    pub health: Health,
     pub rumour: &'static str,
     pub missed_deadlines: u32,
     pub anti_entropy_rounds: u64,
@@ -216,6 +219,7 @@ pub struct Status {
     /// or there is no leader.
     pub age_ms: Option<u64>,
     pub state: NodeState,
+    pub health: Health,
     pub peers: Vec<PeerStatus>,
     /// The hints held for each target: `(target, hints, bytes)`.
     pub hints: Vec<(Incarnation, u64, u64)>,
@@ -288,6 +292,8 @@ pub enum AdminReply {
     Listed(Result<Listed, Failure>),
     /// Whether the regions have the write.
     Delivered(Result<(), Failure>),
+    /// The node has no status, because its disk ends no sync.
+    Stalled,
     /// Nothing was changed.
     Refused(String),
     /// Nobody knows whether the change will still happen.

@@ -48,6 +48,18 @@ pub(crate) struct Link {
     /// Whether this node is working off an old backlog for the region.
     pub(crate) is_behind: bool,
     pub(crate) grants: GrantWindow,
+    pub(crate) redial: Redial,
+}
+
+/// The search for a better gateway (`repair/regions/redial`).
+#[derive(Debug, Default)]
+pub(crate) struct Redial {
+    /// When the attempts so far will no longer count.
+    pub(crate) paid_at: Time,
+    /// Whether the driver has yet to report the end of the last stream.
+    pub(crate) is_closing: bool,
+    /// When the new stream is given up, unless it answers.
+    pub(crate) answer_by: Option<Time>,
 }
 
 /// Limits the grants that are on their way. Rounds repeat them until the region has granted too, so they would fill a

@@ -4,6 +4,7 @@
 //! fence         node -> all  FenceAsk          all -> node  FenceAnswer
 //!               after every boot; the node serves once a majority has answered
 //! membership    Swim         opaque to us, see `membership`
+//! health        each envelope names that of its sender; node -> all LayoutHave when it changes
 //! layout        node -> peer LayoutAsk         peer -> node LayoutGive
 //!               for a node that missed the bootstrap or a change; LayoutHave once it is on disk
 //! change        P -> all     Prepare           all -> P     Promise | Outvoted
@@ -54,6 +55,7 @@ pub use crate::base::id::Mark;
 use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, Process, RegionId, RequestId};
 use crate::base::time::Time;
 use crate::placement::chain::{Ballot, Vote};
+use crate::shared::health::HealthReport;
 pub use moves::{ListAsk, ListPart, ListedState, Move, Seen, Witness};
 pub use reap::{Candidate, PauseReport, Reap};
 pub use regions::{Checked, Delivery, FencingToken, Fingerprint, Grant, Note, NoteStep, Progress};
@@ -87,6 +89,8 @@ pub struct Envelope {
     pub row: u64,
     /// For a message that [is stamped](Message::is_stamped): the mark that the sender had when it made it.
     pub stamp: Mark,
+    /// How well the sender can work.
+    pub health: HealthReport,
     /// The message itself.
     pub message: Message,
 }

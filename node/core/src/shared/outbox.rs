@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::id::{CommitNo, Incarnation, Process};
 use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
-use crate::shared::effect::{Effect, Event, Failure, Reply};
+use crate::shared::effect::{Effect, Event, Failure, HealthReport, Reply};
 use crate::shared::message::{Envelope, Mark, Message};
 use crate::shared::operation::{Operation, Owner};
 use crate::shared::rows::Rows;
@@ -39,6 +39,8 @@ pub(crate) struct Outbox {
     /// The newest mark of reaping that this node has taken, and the commit that holds it.
     pub(crate) mark: Mark,
     pub(crate) mark_commit: CommitNo,
+    /// How well this node can work. Every message names it.
+    pub(crate) health: HealthReport,
     /// How often each event has happened in this boot.
     pub(crate) counters: BTreeMap<&'static str, u64>,
     process: Process,
@@ -58,6 +60,7 @@ impl Outbox {
             rows: Rows::default(),
             mark: Mark::default(),
             mark_commit: synced,
+            health: HealthReport::default(),
             counters: BTreeMap::new(),
             process,
             last_op: u64::from(process.boot) << 40,
@@ -101,6 +104,7 @@ impl Outbox {
             boot: self.process.boot,
             nonce: self.process.nonce,
             synced: CommitNo(self.synced.0 + u64::from(planted(Bug::AnnouncesUnsynced))),
+            health: self.health,
             trace: None,
             row: self.rows.of(&message),
             message,

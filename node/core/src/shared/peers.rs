@@ -26,6 +26,7 @@ use crate::base::time::Time;
 use crate::placement::layout::Layout;
 use crate::placement::membership::{Membership, Rumour, SwimOut};
 use crate::shared::effect::{Event, PeerStatus};
+use crate::shared::health::HealthMonitor;
 use crate::shared::message::{Message, Seen};
 use crate::shared::outbox::{Outbox, Release};
 
@@ -44,6 +45,7 @@ struct Peer {
     is_member: bool,
     is_linked: bool,
     is_suspect: bool,
+    suspected_at: Time,
     is_down: bool,
     missed_deadlines: u32,
     /// When it last answered a request of ours.
@@ -90,8 +92,14 @@ impl Peers {
     /// The same, but a rumour does not count against a peer that has just answered. It may be about the process that
     /// this one has replaced.
     pub(crate) fn is_answering(&self, peer: Incarnation, now: Time) -> bool {
+        self.is_present(peer, now, 0)
+    }
+
+    /// The same, but a suspicion counts only once it has lasted for `grace_ms`.
+    pub(crate) fn is_present(&self, peer: Incarnation, now: Time, grace_ms: u64) -> bool {
+        let is_silent = |peer: &Peer| peer.is_suspect && peer.suspected_at.until(now) >= grace_ms;
         let is_rumoured = |peer: &Peer| peer.is_down && peer.answered_at.until(now) > RUMOUR_DELAY_MS;
-        self.peers.get(&peer).is_some_and(|peer| peer.is_linked && !peer.is_suspect && !is_rumoured(peer))
+        self.peers.get(&peer).is_some_and(|peer| peer.is_linked && !is_silent(peer) && !is_rumoured(peer))
     }
 
     /// Whether `peer` is suspected by this node alone. It may only be slow, and still answer.
@@ -169,6 +177,7 @@ impl Peers {
     pub(crate) fn suspect(&mut self, outbox: &mut Outbox, node: Incarnation) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         if !std::mem::replace(&mut peer.is_suspect, true) {
+            peer.suspected_at = outbox.now;
             outbox.observe(Event::PeerSuspected(node));
         }
     }
@@ -227,7 +236,12 @@ impl Peers {
 
     /// What an operator sees of each peer. `rounds`: how many rounds of anti-entropy were completed
     /// with it.
-    pub(crate) fn statuses(&self, layout: Option<&Layout>, rounds: &BTreeMap<Incarnation, u64>) -> Vec<PeerStatus> {
+    pub(crate) fn statuses(
+        &self,
+        layout: Option<&Layout>,
+        monitor: &HealthMonitor,
+        rounds: &BTreeMap<Incarnation, u64>,
+    ) -> Vec<PeerStatus> {
         let rumour = |node| match self.membership.as_ref().map_or(Rumour::Unknown, |m| m.rumour(node)) {
             Rumour::Alive => "alive",
             Rumour::Suspect => "suspect",
@@ -239,6 +253,7 @@ impl Peers {
             name: layout.and_then(|l| l.member(*node)).map_or_else(String::new, |m| m.name.clone()),
             is_connected: peer.is_linked,
             is_reachable: peer.is_reachable(),
+            health: monitor.reported(*node),
             rumour: rumour(*node),
             missed_deadlines: peer.missed_deadlines,
             anti_entropy_rounds: rounds.get(node).copied().unwrap_or(0),

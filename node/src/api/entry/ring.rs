@@ -5,7 +5,7 @@ use driftkv_proto::v1;
 use driftkv_wire::admin;
 
 /// The ring of `layout`, as the node `answered_by` sends it. It leaves out the addresses of peers and administrators.
-pub fn ring(layout: &Layout, answered_by: &str, last_write_wins: Vec<String>) -> v1::RingReply {
+pub fn ring(layout: &Layout, answered_by: &str, is_cut_off: bool, last_write_wins: Vec<String>) -> v1::RingReply {
     let v1::Layout { version, cluster_id, partitions, replication_factor, members, owners, leader, .. } =
         admin::layout(Some(layout));
     let leader = members.iter().find(|member| member.incarnation == leader).map(|member| member.name.clone());
@@ -20,6 +20,7 @@ pub fn ring(layout: &Layout, answered_by: &str, last_write_wins: Vec<String>) ->
         owners,
         leader: leader.unwrap_or_default(),
         answered_by: answered_by.to_owned(),
+        is_cut_off,
         last_write_wins,
     }
 }

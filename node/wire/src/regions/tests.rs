@@ -18,7 +18,7 @@ fn a_call_with_impossible_fields_is_refused() {
 
 #[test]
 fn the_reply_of_a_later_release_confirms_only_what_this_one_understands() {
-    let reply = |answer| reply_from_wire(v1::RegionReply { op: 1, token: None, answer: Some(answer) });
+    let reply = |answer| reply_from_wire(v1::RegionReply { op: 1, token: None, is_sick: false, answer: Some(answer) });
     let outcomes = Answer::Outcomes(v1::RegionOutcomes { outcomes: vec![9, 1].into(), problem: String::new() });
     assert_eq!(
         reply(outcomes).unwrap().answer,

@@ -108,7 +108,8 @@ pub(super) fn serving<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, &'a
 pub(super) fn edit(inputs: &Inputs<'_>, layout: &Layout, mut step: Step, request: EditLayoutRequest) -> Step {
     let reach = |node: &StatusReply| node.peers.iter().filter(|peer| peer.is_reachable).count();
     let stays = |ordinal: u32| ordinal < inputs.cluster.spec.replicas;
-    let best = serving(inputs).max_by_key(|(ordinal, node)| (reach(node), stays(*ordinal), node.layout_version));
+    let best = serving(inputs)
+        .max_by_key(|(ordinal, node)| (reach(node), !node.health().is_sick(), stays(*ordinal), node.layout_version));
     let request = Request::Edit(EditLayoutRequest { expected_version: layout.version, ..request });
     step.request = best.and_then(|(ordinal, _)| inputs.ip(ordinal)).map(|ip| (ip, request));
     step

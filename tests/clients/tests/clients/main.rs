@@ -47,6 +47,11 @@ fn trials_of(program: &Program) -> Vec<Trial> {
     let of = program.clone();
     let test = async move || routing::no_request_fails_while_members_change(&of).await;
     trials.push(trial(format!("{name}::no_request_fails_while_the_cluster_grows_and_loses_a_node"), test));
+    for (kind, fault) in routing::SICKNESSES {
+        let of = program.clone();
+        let test = async move || routing::a_sick_node_is_left_alone(&of, kind, fault).await;
+        trials.push(trial(format!("{name}::{kind}::a_sick_node_is_left_alone"), test));
+    }
     for (kind, is_closed) in [("open", false), ("closed", true)] {
         let of = program.clone();
         let test = async move || routing::no_put_is_forwarded(&of, is_closed).await;

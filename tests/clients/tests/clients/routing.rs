@@ -2,8 +2,9 @@
 //! fails while the members change.
 
 use std::cell::Cell;
+use std::time::{Duration, Instant};
 
-use driftkv_client::v1::EditLayoutRequest;
+use driftkv_client::v1::{ApplyFaultsRequest, EditLayoutRequest};
 use driftkv_harness::cluster::{Cluster, eventually};
 use driftkv_harness::drivers::{Driver, Program};
 use driftkv_harness::page::Page;
@@ -83,6 +84,38 @@ pub async fn no_request_fails_while_members_change(program: &Program) {
     .await;
     knows_the_ring(cluster, &mut driver).await;
     under_load(&mut driver, async { cluster.nodes[2].kill() }).await;
+}
+
+/// Faults that make the last node sick. A full one needs nothing of its clients, because it passes their writes on.
+pub const SICKNESSES: [(&str, &str); 3] = [
+    ("cut_off", r#"{kind: partition, groups: [[n2], ["*"]]}"#),
+    ("stalled", "{kind: slow-disk, node: n2, mean: 60s}"),
+    ("silent", "{kind: pause, node: n2, down: 5m}"),
+];
+
+/// No request fails, and the client does not return to the node for longer than its longest pause between probes.
+pub async fn a_sick_node_is_left_alone(program: &Program, kind: &str, fault: &str) {
+    let (mut driver, stage) = (program.start(&[]), direct(3, false).await);
+    driver.ok(&stage.connect(Some(1))).await;
+    let cluster = &stage.cluster;
+    let requests = async || Page::fetch(cluster, 2).await.samples("driftkv_operations_total", &[]).iter().sum::<f64>();
+    under_load(&mut driver, async {
+        eventually("the client uses the node", async || (requests().await > 0.0).then_some(())).await;
+        for node in &cluster.nodes {
+            let experiment = format!("{{id: sick, for: 10m, allowQuorumLoss: true, faults: [{fault}]}}");
+            node.operator().apply_faults(ApplyFaultsRequest { experiment, left_ms: 0 }).await.unwrap();
+        }
+        let began = Instant::now();
+        let mut last = (requests().await, began);
+        eventually("the node gets no more requests", async || {
+            let count = requests().await;
+            last = if count > last.0 { (count, Instant::now()) } else { last };
+            (last.1.elapsed() > Duration::from_secs(11)).then_some(())
+        })
+        .await;
+        println!("{kind}: the node has answered its last request after {:.1?}", last.1 - began);
+    })
+    .await;
 }
 
 /// Writes and reads before, during and after `change`. Every request must succeed.

@@ -19,7 +19,11 @@ fn a_replacement_that_stalls_on_a_full_disk_names_the_folder_aside_and_its_size(
     let stalled = site.driftkv("layout replace n2 --timeout 5s --allow-other-settings").ended(4);
     let progress = format!("the disk of n2 is full, and has old data in {folder}");
     stalled.reports(&["stopped waiting", &progress, "delete or move it to make room"]);
-    site.driftkv("status").ended(0).shows(&["n2 refuses puts", &format!("n2 keeps old data in {folder}")]);
+    site.driftkv("status").ended(0).shows(&[
+        "n2 refuses puts",
+        "n2 passes the writes of its clients on",
+        &format!("n2 keeps old data in {folder}"),
+    ]);
     let bytes = site.driftkv("status -o json").json()["nodes"][2]["store"]["aside"][0]["bytes"].as_u64().unwrap();
     assert!(bytes > 192 << 10, "the folder has all records, and not only {bytes} bytes");
     let estimate = site.driftkv("buckets").ended(0);

@@ -362,6 +362,37 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::WatchedKeyIgnored, Invariant::Linearizable, 15),
 ];
 
+/// The bugs that runs with a lasting sickness catch.
+const SICKNESS: &[(Bug, Invariant)] = &[
+    (Bug::StallUnnoticed, Invariant::JobsAreTakenOver),
+    (Bug::CutOffUnnoticed, Invariant::JobsAreTakenOver),
+    (Bug::FullNodeRefuses, Invariant::JobsAreTakenOver),
+    (Bug::SickOwnerCoordinates, Invariant::JobsAreTakenOver),
+    (Bug::SickFirstOwnerStays, Invariant::JobsAreTakenOver),
+    (Bug::FullLeaderStays, Invariant::JobsAreTakenOver),
+    (Bug::SickCoordinatorStays, Invariant::JobsAreTakenOver),
+    (Bug::SickSenderStays, Invariant::JobsAreTakenOver),
+    (Bug::SilentGatewayAwaited, Invariant::JobsAreTakenOver),
+    (Bug::PauseUnnoticed, Invariant::JobsStay),
+    (Bug::SlowDiskIsStalled, Invariant::JobsStay),
+    (Bug::SlowLeaderReplaced, Invariant::JobsStay),
+    (Bug::SuspectLosesJobs, Invariant::JobsStay),
+    (Bug::JobsReturnAtOnce, Invariant::JobsStay),
+];
+
+/// The bugs that the scenes of sick nodes catch.
+const SICK_SCENES: &[(Bug, Invariant, &str)] = &[
+    (Bug::TakeoverAsksNobody, Invariant::RepliesAreExact, "a_first_owner_fills_up_during_an_increment"),
+    (Bug::TakeoverAsksNobody, Invariant::RepliesAreExact, "a_first_owner_gets_its_rows_back_during_an_increment"),
+    (Bug::OldHealthReportHolds, Invariant::JobsStay, "an_old_report_of_health_arrives_late"),
+    (Bug::HealthBesideOldRelease, Invariant::JobsStay, "a_first_owner_is_full_beside_an_old_release"),
+    (Bug::StalledNodeKeepsClients, Invariant::JobsAreTakenOver, "a_stalled_node_sends_its_clients_away"),
+    (Bug::StalledSourceAsked, Invariant::JobsAreTakenOver, "a_joiner_leaves_a_stalled_source_alone"),
+    (Bug::SickGatewayKept, Invariant::JobsAreTakenOver, "a_cut_off_gateway_is_replaced_before_any_write"),
+    (Bug::RefusingGatewayKept, Invariant::JobsAreTakenOver, "a_gateway_does_not_know_that_it_is_sick"),
+    (Bug::RedialsForEver, Invariant::JobsStay, "all_gateways_are_cut_off"),
+];
+
 /// Where a bug is looked for.
 #[derive(Clone, Copy)]
 enum Runs {
@@ -380,7 +411,7 @@ impl Runs {
 
 fn all() -> impl Iterator<Item = (Bug, Invariant, Runs)> {
     let of = |mode| Options { mode, ..Options::default() };
-    let lists: [(&[(Bug, Invariant)], Options); 9] = [
+    let lists: [(&[(Bug, Invariant)], Options); 10] = [
         (&REAPING, of(Mode::Reaping)),
         (&MOVING, of(Mode::Members)),
         (&COPYING, of(Mode::Copies)),
@@ -388,11 +419,13 @@ fn all() -> impl Iterator<Item = (Bug, Invariant, Runs)> {
         (&LEADING, of(Mode::Leader)),
         (&MAPS, of(Mode::Maps)),
         (&REDIS, of(Mode::Redis)),
+        (SICKNESS, of(Mode::Sickness)),
         (REGIONS, of(Mode::Regions)),
         (&WATCHING, Options { has_watches: true, ..of(Mode::Reaping) }),
     ];
     let random = lists.into_iter().flat_map(|(list, it)| list.iter().map(move |&(bug, by)| (bug, by, Runs::Seeds(it))));
     random
+        .chain(SICK_SCENES.iter().map(|&(bug, by, scene)| (bug, by, Runs::Scene(scene))))
         .chain(DAMAGE.map(|(bug, by, mode)| (bug, by, Runs::Seeds(Options { has_damage: true, ..of(mode) }))))
         .chain(SCRIPTED.map(|(bug, by, scene)| (bug, by, Runs::Scene(scene))))
 }

@@ -2,8 +2,9 @@
 //! one seed with its trace. `MODE=leader` runs clusters with a leader, `MODE=members` those whose
 //! members change, `MODE=reaping` those that reap within a run, `MODE=copies` those whose disks are copied,
 //! `MODE=maps` those with maps, `MODE=redis` those with Redis keys, and `MODE=regions` several that share a bucket.
+//! `MODE=sickness` keeps one node sick, and prints how long others need to take its jobs over.
 //! `make sim SCENE=NAME TRACE=1` plays one of the scripts.
-//! `DAMAGE=1` adds damaged records, hints and dedup records to any mode, and `WATCHES=1` clients that watch.
+//! `DAMAGE=1` adds damaged records, hints and dedup records to the other modes, and `WATCHES=1` clients that watch.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +13,8 @@ use std::time::Instant;
 use driftkv_sim::invariants::redis::RedisCounts;
 use driftkv_sim::invariants::regions::RegionCounts;
 use driftkv_sim::invariants::values::ValueCounts;
-use driftkv_sim::run::{Counts, Mode, Options, Outcome, check, run, scenes};
+use driftkv_sim::run::{Counts, Mode, Options, Outcome, Takeovers, check, run, scenes};
+use strum::VariantArray;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -49,8 +51,8 @@ fn hunt(next: &AtomicU64, until: u64, options: Options) -> (u64, Counts) {
 /// The kind of cluster that `MODE` asks for.
 fn mode() -> Mode {
     let Some(name) = env::var("MODE").ok().filter(|name| !name.is_empty()) else { return Mode::default() };
-    Mode::ALL.into_iter().find(|mode| mode.name() == name).unwrap_or_else(|| {
-        eprintln!("MODE={name} is none of {:?}", Mode::ALL.map(Mode::name));
+    Mode::VARIANTS.iter().copied().find(|mode| mode.name() == name).unwrap_or_else(|| {
+        eprintln!("MODE={name} is none of {:?}", Vec::from_iter(Mode::VARIANTS.iter().map(|mode| mode.name())));
         std::process::exit(2)
     })
 }
@@ -83,7 +85,11 @@ fn show_requests(counts: Counts) -> String {
         regions,
         damage: _,
         watches: _,
+        takeovers,
     } = counts;
+    if takeovers != Takeovers::default() {
+        return takeovers.to_string();
+    }
     if regions != RegionCounts::default() {
         return regions.to_string();
     }

@@ -100,6 +100,10 @@ pub enum Invariant {
     OnlySharedKeysLeave,
     /// A write that has waited for a region is on a disk there (`regions.rs`).
     WaitsAreTrue,
+    /// Another node takes over the job of a sick one in time (`run/sickness.rs`).
+    JobsAreTakenOver,
+    /// A slow node keeps its jobs, and no job moves back and forth (`run/sickness.rs`).
+    JobsStay,
     /// A node asks for a tick when it has work, and for none at once while it has none (`run/scenes/timers.rs`,
     /// `world/timers.rs`).
     WakesAreTimely,

@@ -3,7 +3,7 @@
 //! The scenes of maps, Redis keys and regions lie beside their runs.
 
 use super::stage::{Set, Stage};
-use super::{Options, Outcome, maps, redis, regions};
+use super::{Options, Outcome, maps, redis, regions, sickness};
 
 /// A name, the clusters at the beginning, and a script.
 pub(super) type Scene = (&'static str, Set, fn(&mut Stage));
@@ -21,7 +21,7 @@ mod reaping;
 mod timers;
 
 fn all() -> impl Iterator<Item = &'static Scene> {
-    let of_modes = [maps::scenes::SCENES, redis::scenes::SCENES];
+    let of_modes = [maps::scenes::SCENES, redis::scenes::SCENES, sickness::scenes::SCENES];
     let of_regions = [regions::scenes::SCENES, regions::scenes::local::SCENES, regions::scenes::parted::SCENES];
     of_modes.into_iter().chain(of_regions).chain([disks::SCENES, reaping::SCENES, timers::SCENES]).flatten()
 }
@@ -35,7 +35,11 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 pub fn play(name: &str, options: Options) -> Option<Outcome> {
     let is_named = |(known, ..): &&Scene| *known == name;
     let (_, set, script) = all().find(is_named)?;
-    let mut stage = Stage::new(*set, redis::scenes::SCENES.iter().any(|scene| is_named(&scene)), options);
+    let mut stage = Stage::new(
+        *set,
+        redis::scenes::SCENES.iter().chain(sickness::scenes::SCENES).any(|scene| is_named(&scene)),
+        options,
+    );
     script(&mut stage);
     Some(stage.end())
 }

@@ -249,6 +249,7 @@ impl Shape {
                 maps: None,
                 regions: None,
                 is_scripted: false,
+                has_default_timers: false,
                 old_nodes: if rng.random_range(0..6) == 0 { rng.random_range(1..3) } else { 0 },
             },
             is_leader_mode: false,

@@ -61,19 +61,31 @@ pub struct Stage {
     pub shared: regions::Writer,
     shape: Shape,
     writer: Writer,
-    token: u64,
+    /// The token of the last request.
+    pub token: u64,
 }
 
 impl Stage {
     /// Clusters that serve.
     pub fn new(set: Set, serves_redis: bool, options: Options) -> Stage {
-        let (shape, plain) = (Stage::shape(set, serves_redis), Key::new(BUCKET, "k0"));
+        Stage::start(0, set, Stage::shape(set, serves_redis), serves_redis, options)
+    }
+
+    /// The same with the timers of real nodes, for runs that measure how long something takes.
+    pub fn with_default_timers(seed: u64, set: Set, serves_redis: bool, options: Options) -> Stage {
+        let mut shape = Stage::shape(set, serves_redis);
+        shape.tuning.has_default_timers = true;
+        Stage::start(seed, set, shape, serves_redis, options)
+    }
+
+    fn start(seed: u64, set: Set, shape: Shape, serves_redis: bool, options: Options) -> Stage {
+        let plain = Key::new(BUCKET, "k0");
         let map = match set {
             Set::PlainFour | Set::PlainFive => plain.clone(),
             _ if serves_redis => Key::redis(BUCKET.as_bytes(), "k0"),
             _ => Key::map(BUCKET, "k0"),
         };
-        let (world, (writer, shared)) = (begin(0, shape, options), Default::default());
+        let (world, (writer, shared)) = (begin(seed, shape, options), Default::default());
         let mut stage = Stage { world, map, plain, shared, shape, writer, token: 0 };
         if let Set::Regions(sizes) = set {
             stage.start_regions(sizes);

@@ -167,7 +167,9 @@ impl World {
     pub(super) fn begin_sync(&mut self, node: usize) {
         let (machine, delay) = (&self.machines[node], self.rng.random_range(1..self.tuning.sync_ms));
         if !machine.is_stalled {
-            self.after(delay, Due::Synced { node, boot: machine.boot, commit: machine.disk.last_commit() });
+            // A commit first waits for the slow sync that is running.
+            let slow_ms = self.now.0.checked_rem(machine.sync_delay_ms).map_or(0, |ms| 2 * machine.sync_delay_ms - ms);
+            self.after(delay + slow_ms, Due::Synced { node, boot: machine.boot, commit: machine.disk.last_commit() });
         }
     }
 

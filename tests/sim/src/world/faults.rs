@@ -146,6 +146,11 @@ impl World {
         self.trace.note(self.now, || format!("the disk of n{node} stalls"));
     }
 
+    /// Lets each sync of a node take `ms` milliseconds longer.
+    pub fn slow_disk(&mut self, node: usize, ms: u64) {
+        self.machines[node].sync_delay_ms = ms;
+    }
+
     /// Ends the stall of a disk.
     pub fn end_stall(&mut self, node: usize) {
         if std::mem::take(&mut self.machines[node].is_stalled) {
@@ -215,6 +220,7 @@ impl World {
         self.run_clocks();
         for node in 0..self.count() {
             self.resume(node);
+            self.slow_disk(node, 0);
             self.end_stall(node);
             self.leave_space(node, u64::MAX);
             if !self.is_up(node) {

@@ -75,6 +75,8 @@ pub struct Machine {
     pub level: Option<u32>,
     /// The settings of its bucket, in runs with maps or regions.
     pub bucket: Bucket,
+    /// How much longer each sync takes than usual.
+    pub sync_delay_ms: u64,
     /// Whether no sync ends.
     pub is_stalled: bool,
     /// Whether the node has said that it may be switched off, or that it must never serve again.

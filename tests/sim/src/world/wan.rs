@@ -38,7 +38,8 @@ pub struct Wan {
     streams: BTreeMap<(usize, String), Stream>,
     /// The last token that each gateway has given.
     tokens: BTreeMap<usize, FencingToken>,
-    opened: u64,
+    /// How many streams were opened.
+    pub opened: u64,
     /// How many bytes of states and granted keys a slow link was given.
     pub slow_bytes: u64,
     /// Until when each stream of a slow link is busy with earlier calls.
@@ -46,6 +47,11 @@ pub struct Wan {
 }
 
 impl Wan {
+    /// The node to which the first stream of `node` leads.
+    pub fn gateway_of(&self, node: usize) -> Option<usize> {
+        self.streams.iter().find(|((from, _), _)| *from == node).map(|(_, stream)| stream.gateway)
+    }
+
     /// Ends all cuts, and holds up no further call.
     pub(super) fn heal(&mut self) {
         self.cuts.clear();

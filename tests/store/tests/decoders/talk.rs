@@ -152,6 +152,7 @@ impl Talk {
             message,
             trace: None,
             stamp: Default::default(),
+            health: Default::default(),
             row: 1,
         };
         self.sent.extend(unsaid().map(envelope));

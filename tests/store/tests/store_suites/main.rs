@@ -23,6 +23,7 @@ mod rolling;
 mod rolling_0_3_0;
 mod secured;
 mod seen;
+mod sickness;
 mod stalls;
 mod starts;
 mod store;

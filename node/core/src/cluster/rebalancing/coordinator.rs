@@ -1,5 +1,5 @@
 //! Keeps moves going. While the layout is not settled, each member reports its progress to the *rebalance coordinator*,
-//! which is the first member that it reaches. The coordinator proposes every step that the reports allow.
+//! which is the first of the healthiest members. The coordinator proposes every step that the reports allow.
 //!
 //! The coordinator keeps nothing on disk, and its proposals are voted on like any other. So two coordinators, or none
 //! for a while, do no harm.
@@ -55,8 +55,10 @@ impl Rebalancing {
             return Ok(None);
         }
         self.coordinator.due = now.plus(shared.settings.move_interval_ms);
-        let mut members = layout.members.iter().map(|member| member.incarnation);
-        let coordinator = members.find(|member| shared.reaches(*member) && layout.duty(*member) != Duty::Leave);
+        let members = layout.members.iter().map(|member| member.incarnation);
+        let staying = members.filter(|member| shared.is_present(*member) && layout.duty(*member) != Duty::Leave);
+        let coordinator =
+            shared.healthiest(staying.take(if planted(Bug::SickCoordinatorStays) { 1 } else { usize::MAX }));
         let (version, progress) = (layout.version, self.progress(store, shared, holdings)?);
         let absent = self.long_absent(shared);
         if coordinator == Some(me) {
@@ -82,7 +84,7 @@ impl Rebalancing {
     /// The members that have been away for so long that moves to them are given up for now.
     fn long_absent(&mut self, shared: &Shared) -> Vec<Incarnation> {
         let (now, before) = (shared.now(), std::mem::take(&mut self.coordinator.away_since));
-        let away = shared.other_members().into_iter().filter(|member| !shared.reaches(*member));
+        let away = shared.other_members().into_iter().filter(|member| !shared.reaches_disk(*member));
         self.coordinator.away_since =
             away.map(|member| (member, before.get(&member).copied().unwrap_or(now))).collect();
         let Coordinator { away_since, reports, .. } = &mut self.coordinator;

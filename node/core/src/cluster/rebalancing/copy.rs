@@ -149,7 +149,10 @@ impl Rebalancing {
         postponed.retain(|_, until| *until > now);
         let source_of = |partition: PartitionId| {
             let source = of.get(&partition)?.sources.last().copied();
-            source.filter(|source| shared.stores(partition) && shared.reaches(*source))
+            // Questions to a stalled source would take the turns of all others.
+            let answers =
+                |source| shared.reaches_disk(source) || (shared.reaches(source) && planted(Bug::StalledSourceAsked));
+            source.filter(|source| shared.stores(partition) && answers(*source))
         };
         let mut late = Vec::new();
         for (partition, question) in asked.iter_mut() {

@@ -29,6 +29,7 @@ fn a_full_node_refuses_values_and_goes_on_with_reads_and_deletes() {
     let (owners, fallbacks) = net.owners();
     net.put(owners[0], 1, put_of("a", 1));
     fill(&mut net, &[0, 1, 2, 3, 4], 1);
+    net.pass(100);
     let sent = net.sent.len();
     for (token, node) in [(2, owners[0]), (3, fallbacks[0])] {
         net.put(node, token, put_of("b", u128::from(token)));
@@ -50,7 +51,10 @@ fn a_full_owner_keeps_what_its_coordinator_took_and_puts_begin_again_with_space(
     net.put(owners[0], 1, Put { w: 3, ..put_of("a", 1) });
     assert!(matches!(net.replies[&1], Ok(Reply::Put { .. })), "{:?}", net.replies[&1]);
     net.put(owners[1], 2, put_of("b", 2));
-    assert!(is_refused(&net, 2));
+    assert!(net.replies[&2].is_ok(), "it is passed on: {:?}", net.replies[&2]);
+    fill(&mut net, &owners[..1], 3);
+    net.put(owners[1], 4, put_of("b", 4));
+    assert!(is_refused(&net, 4));
     fill(&mut net, &owners[1..], 8);
     net.put(owners[1], 3, put_of("b", 3));
     assert!(net.replies[&3].is_ok(), "{:?}", net.replies[&3]);

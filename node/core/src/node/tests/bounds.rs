@@ -17,7 +17,7 @@ fn five_with_siblings(siblings_max: u32) -> Net {
 fn a_request_that_expired_in_the_queue_is_not_run() {
     let mut net = five();
     let (owners, _) = net.owners();
-    net.now = Time(100_000);
+    net.pass(6_000);
     let put = Put { timeout_ms: 10, ..put_of("late", 3) };
     let get = Get { key: super::key(), mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 };
     net.sent.clear();

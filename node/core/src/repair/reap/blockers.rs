@@ -41,7 +41,7 @@ impl Reaping {
         } else if shared.peer_lacks(member, Feature::Reaping) {
             Some(Blocker::OldRelease)
         } else {
-            self.rounds.is_silent(member).then_some(Blocker::Silent)
+            (self.rounds.is_silent(member) || !shared.reaches_disk(member)).then_some(Blocker::Silent)
         }
     }
 

@@ -42,9 +42,11 @@ pub(super) struct Asker {
 impl Asker {
     pub(super) fn answer(self, shared: &mut Shared, release: Release, answer: RegionAnswer) {
         let token = FencingToken { process: process(shared), mark: shared.outbox.mark };
+        // A minority may have its quorums, but it lacks the owners of some keys, and the others would see nothing.
+        let is_sick = !shared.health().can_serve() || shared.count_present() < shared.majority_of_members();
         shared.tell_driver(
             release,
-            RegionEffect::Reply { token: self.token, reply: RegionReply { op: self.op, token, answer } },
+            RegionEffect::Reply { token: self.token, reply: RegionReply { op: self.op, token, is_sick, answer } },
         );
     }
 }
@@ -82,7 +84,8 @@ struct Queued {
 
 /// Why this node takes no such call now.
 pub(super) fn refusal(shared: &Shared, caller: &str, call: &RegionCall) -> Option<String> {
-    if let Some(why) = shared.not_ready().or(shared.is_stopping.then_some("it is stopping")) {
+    let stall = shared.is_stalled_alone().then_some("its disk is stalled");
+    if let Some(why) = shared.not_ready().or(shared.is_stopping.then_some("it is stopping")).or(stall) {
         return Some(format!("the node that answers is not ready: {why}"));
     }
     let knows_both = shared
@@ -221,7 +224,7 @@ pub(super) fn by_reader(shared: &Shared, positions: impl Iterator<Item = u64>) -
     for (place, position) in positions.enumerate() {
         let readers = shared.ring.iter().flat_map(|ring| ring.primaries(partition_at(shared, position)));
         readers
-            .filter(|reader| shared.reaches(**reader))
+            .filter(|reader| shared.reaches_disk(**reader))
             .for_each(|reader| places.entry(*reader).or_default().push(place));
     }
     places

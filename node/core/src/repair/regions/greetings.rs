@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use super::partner::Partner;
+use super::redial;
 use crate::base::config::REPLICAS_MAX;
 use crate::base::id::RegionId;
 use crate::base::time::Time;
@@ -15,7 +16,7 @@ use crate::placement::layout::{Greeting, Identity, Layout, MEMBER_TEXT_BYTES_MAX
 use crate::repair::hints::Hints;
 use crate::repair::reap::Reaping;
 use crate::shared::Shared;
-use crate::shared::effect::{RegionEffect, RegionStatus};
+use crate::shared::effect::RegionStatus;
 use crate::shared::links::Link;
 use crate::shared::message::{FencingToken, Progress, RegionAnswer, RegionRequest};
 use crate::shared::outbox::Release;
@@ -84,7 +85,7 @@ impl Greetings {
             if greeter.unanswered.take_if(|(_, at)| at.until(now) >= timeout_ms).is_some()
                 && partner.is_none_or(|partner| partner.calls.is_idle())
             {
-                hang_up(shared, name);
+                redial::give_up(shared, name);
             }
             let speed = if is_joining(shared, name) { JOINING_SPEED } else { 1 };
             greeter.greet_at = now.plus(shared.settings.region_interval_ms / speed);
@@ -96,10 +97,11 @@ impl Greetings {
         }
     }
 
-    /// The driver has closed a stream. If that was only for its age, the next one is opened at once.
-    pub(super) fn replace_stream(&mut self, shared: &Shared, name: &str) {
+    /// The driver has closed a stream. If that was for its age or its gateway, the next one is opened at once.
+    pub(super) fn replace_stream(&mut self, shared: &mut Shared, name: &str) {
+        let is_redial = shared.links.of.get_mut(name).is_some_and(|link| std::mem::take(&mut link.redial.is_closing));
         let was_well = shared.links.of.get(name).is_some_and(|link| shared.is_live(link) && link.trouble.is_none());
-        if let Some(greeter) = self.of.get_mut(name).filter(|_| was_well) {
+        if let Some(greeter) = self.of.get_mut(name).filter(|_| was_well || is_redial) {
             (greeter.greet_at, greeter.unanswered) = (shared.now(), None);
         }
     }
@@ -244,14 +246,6 @@ pub(super) fn note_answer(shared: &mut Shared, name: &str, op: u64) {
     if let Some(link) = shared.links.of.get_mut(name) {
         link.grants.on_answer(op, now, timeout_ms);
     }
-}
-
-/// Closes the stream to a region. The next one may reach another gateway, which has tokens of its own.
-pub(super) fn hang_up(shared: &mut Shared, name: &str) {
-    if let Some(link) = shared.links.of.get_mut(name) {
-        (link.offered, link.token) = (None, None);
-    }
-    shared.tell_driver(Release::Now, RegionEffect::Hangup { region: name.to_owned() });
 }
 
 fn objection(shared: &Shared, name: &str, greeting: &Greeting) -> Option<String> {

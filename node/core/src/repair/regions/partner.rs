@@ -52,7 +52,10 @@ pub(super) struct Partner {
 /// The node that sends the keys of a partition, or `None` if this one does not read it.
 pub(super) fn sender_of(shared: &Shared, partition: PartitionId) -> Option<Incarnation> {
     let readers = shared.ring.as_ref()?.primaries(partition);
-    readers.iter().copied().find(|reader| shared.reaches(*reader)).filter(|_| readers.contains(&shared.me()))
+    let present = readers.iter().copied().filter(|reader| shared.is_present(*reader));
+    shared
+        .healthiest(present.take(if planted(Bug::SickSenderStays) { 1 } else { usize::MAX }))
+        .filter(|_| readers.contains(&shared.me()))
 }
 
 /// The same for the partition of a record.

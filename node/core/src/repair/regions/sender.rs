@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 
 use super::backlog::{Form, clock};
-use super::greetings::{hang_up, note_answer};
+use super::greetings::note_answer;
 use super::partner::{Partner, sender_at};
+use super::redial;
 use crate::base::flow::{Flow, Pace};
 use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
@@ -118,7 +119,7 @@ impl Partner {
             self.calls.pace.on_late(call.bytes);
             self.calls.flow.on_late(call.sent_at, now);
             self.fail_calls();
-            hang_up(shared, &self.name);
+            redial::give_up(shared, &self.name);
         }
         let Some(token) = self.token(shared) else { return Ok(()) };
         if self.next_send(shared).is_some_and(|at| at <= now) {
@@ -272,6 +273,10 @@ impl Partner {
             self.calls.problem = Some((problem, until.max(earlier)));
         } else if self.backlog.len() == 0 {
             self.calls.problem = None;
+        }
+        // A gateway may not know that it is sick, and one of release 0.4.0 does not say so.
+        if refused * 2 > call.keys.len() && !planted(Bug::RefusingGatewayKept) {
+            redial::try_another(shared, &self.name);
         }
         if refused >= REFUSED_KEYS || (refused == call.keys.len() && call.bytes >= BATCH_BYTES) {
             self.calls.send_at = now.plus(shared.settings.region_interval_ms / 2);

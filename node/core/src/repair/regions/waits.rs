@@ -149,12 +149,11 @@ impl Waits {
 }
 
 impl Wait {
-    /// Asks the first reachable owner that has the write. Without any, only hints have it, and the time will run out.
+    /// Asks the healthiest owner that has the write. Without any, only hints have it, and the time will run out.
     fn ask(&mut self, shared: &mut Shared, post: &mut Post, op: u64) {
         self.ask_at = shared.now().plus(shared.settings.region_interval_ms);
         let readers = shared.primaries(shared.partition_of(&self.key));
-        let Some(holder) = readers.into_iter().find(|reader| self.holders.contains(reader) && shared.reaches(*reader))
-        else {
+        let Some(holder) = shared.healthiest(readers.into_iter().filter(|reader| self.holders.contains(reader))) else {
             return;
         };
         for region in self.left.iter().copied() {

@@ -1,7 +1,7 @@
 //! Sends a put that arrived at a node off the key's preference list to a node on that list.
 //! Follows Dynamo (SOSP 2007) 5.
 //!
-//! - The put goes to the first reachable primary. In sloppy mode, if no primary is reachable, it
+//! - The put goes to the healthiest reachable primary. In sloppy mode, if no primary is reachable, it
 //!   goes to the first live fallback.
 //! - A forwarded put is executed or refused, never forwarded again.
 //! - The receiver remembers the forwards it took, because the network may double one. Run twice, a
@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::put::PutStart;
-use super::{Role, Route};
+use super::{Role, Route, route};
 use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -158,10 +158,7 @@ impl Node {
                 return self.lead.get(&mut replica!(self, store), &mut self.forwards, origin, get, deadline);
             }
         }
-        let checked = self.check_forwarded(put, at, remaining_ms);
-        let (put, context) = match checked
-            .and_then(|(put, context)| self.admission.check_put(&self.shared, &put).map(|()| (put, context)))
-        {
+        let (put, context) = match self.check_forwarded(put, at, remaining_ms) {
             Ok(checked) => checked,
             Err(failure) => {
                 self.shared.respond(origin, Release::Now, Err(failure));
@@ -172,18 +169,19 @@ impl Node {
             return self.lead.put(&mut replica!(self, store), &mut self.forwards, origin, put, deadline);
         }
         let partition = self.shared.partition_of(&put.key);
-        if matches!(self.route(partition), Route::Here(_))
+        if matches!(route(&self.shared, &self.admission, origin, partition), Route::Here(_))
             || put.key.kind().needs_owner()
             || planted(Bug::ForwardsTwice)
         {
             return self.route_put(store, origin, put, context, deadline);
         }
         // The sender has reached no primary, so this node stands in although it might reach one.
-        if self.shared.is_sloppy() && self.shared.fallbacks(partition).contains(&self.shared.me()) {
+        let space = self.admission.check_put(&mut self.shared, &put);
+        if space.is_ok() && self.shared.is_sloppy() && self.shared.fallbacks(partition).contains(&self.shared.me()) {
             let role = Role::Fallback;
             return self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline));
         }
-        self.shared.respond(origin, Release::Now, Err(Failure::NotResponsible));
+        self.shared.respond(origin, Release::Now, space.and(Err(Failure::NotResponsible)));
         Ok(())
     }
 
@@ -261,8 +259,8 @@ impl Node {
             let silent: Vec<Incarnation> = self.reachable_owners(partition).filter(is_silent).collect();
             silent.into_iter().for_each(|owner| self.shared.peers.suspect(&mut self.shared.outbox, owner));
         }
-        // Nobody may repeat a transaction, so its client is better off if it waits for a slow owner.
-        if !self.shared.peers.is_reachable(to) && is_retriable {
+        // Nobody may repeat a transaction, so its client is better off if it waits until gossip calls the owner dead.
+        if !self.shared.peers.is_reachable(to) && (is_retriable || !self.shared.peers.is_present(to, now, u64::MAX)) {
             return self.fail_forward(op, lost(needed, false));
         }
         if !is_alive {

@@ -27,7 +27,7 @@ mod reads;
 mod save;
 
 use super::checks::check_put;
-use super::{Role, Route};
+use super::{Role, Route, route};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -46,7 +46,7 @@ use save::{Saved, save};
 
 const BLIND_DELETE: &str = "context: it is empty, so this delete would leave the value that the key has; \
     send the context of a get, or INTENT_OVERWRITE_ALL to delete whatever is there";
-const HANDOVER: &str = "it waits for the last first owner of the key to finish";
+const HANDOVER: &str = "it waits for the first owner of the key to answer, or for the last one to finish";
 
 /// A put that has been checked, with its deadline and our role in it.
 #[derive(Clone, Debug)]
@@ -96,8 +96,7 @@ impl Node {
         at: Time,
         mut put: Put,
     ) -> Result<(), StoreError> {
-        let checked = check_put(&self.shared, &self.minting, &mut put);
-        let context = match checked.and_then(|context| self.admission.check_put(&self.shared, &put).map(|()| context)) {
+        let context = match check_put(&self.shared, &self.minting, &mut put) {
             Ok(context) => context,
             Err(failure) => {
                 self.shared.respond(origin, Release::Now, Err(failure));
@@ -120,12 +119,20 @@ impl Node {
         context: Context,
         deadline: Time,
     ) -> Result<(), StoreError> {
+        // Order: this may find the disk full, which changes the route.
+        let space = self.admission.check_put(&mut self.shared, &put);
         let route = match put.write.coordinator() {
             Coordinator::AnyOwner | Coordinator::FirstOwner => {
                 self.handover.route(&mut self.shared, &self.admission, origin, &put)
             }
-            Coordinator::AnyReplica => self.route(self.shared.partition_of(&put.key)),
+            Coordinator::AnyReplica => route(&self.shared, &self.admission, origin, self.shared.partition_of(&put.key)),
         };
+        if let Err(failure) = space
+            && (matches!(route, Route::Here(_)) || !self.admission.may_pass_on(&self.shared, &put))
+        {
+            self.shared.respond(origin, Release::Now, Err(failure));
+            return Ok(());
+        }
         match route {
             Route::Here(role) => {
                 self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline))?

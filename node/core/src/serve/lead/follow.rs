@@ -91,9 +91,18 @@ impl Lead {
     /// Has the leader do a task, wherever it is.
     fn ask_leader(&mut self, replica: &mut Replica, forwards: &mut Forwards, task: Task) -> Result<(), StoreError> {
         let Some(leader) = replica.shared.leader() else { return Ok(()) };
-        if self.is_alone(replica.shared) {
+        let leads = leader.incarnation == replica.shared.me();
+        if let What::Put(put, _) = &task.what
+            && let Err(failure) = replica.admission.check_put(replica.shared, put)
+            && !(replica.admission.may_pass_on(replica.shared, put)
+                && (!leads || self.successor(replica.shared).is_some()))
+        {
+            replica.shared.respond(task.origin, Release::Now, Err(failure));
+        } else if self.is_alone(replica.shared) {
             self.refuse_alone(replica.shared, task);
-        } else if leader.incarnation == replica.shared.me() {
+        } else if leads && self.successor(replica.shared).is_some() && task.what.adds_bytes() {
+            self.leave_to_successor(replica.shared, task);
+        } else if leads {
             return self.take_task(replica, task);
         } else if self.hears_leader(replica.shared) {
             forwards.send_task(replica.shared, task, leader.incarnation);
@@ -101,6 +110,30 @@ impl Lead {
             self.park(replica.shared, task);
         }
         Ok(())
+    }
+
+    /// The member that should lead in place of this node, if this one is full and a majority is better off. A leader with
+    /// any other sickness is not heard, so the others replace it by themselves.
+    pub(super) fn successor(&self, shared: &Shared) -> Option<Incarnation> {
+        let own = shared.health_of(shared.me());
+        if !own.is_sick() || !own.can_serve() || planted(Bug::FullLeaderStays) {
+            return None;
+        }
+        let mut better = shared.other_members();
+        better.retain(|member| {
+            shared.is_present(*member) && self.hears(shared, *member) && shared.health_of(*member) < own
+        });
+        let is_majority = better.len() >= shared.majority_of_members();
+        shared.healthiest(better).filter(|_| is_majority)
+    }
+
+    /// Followers keep their own requests for the next leader.
+    fn leave_to_successor(&mut self, shared: &mut Shared, task: Task) {
+        if matches!(task.origin, Origin::Client(_)) {
+            return self.park(shared, task);
+        }
+        let why = "it is full, and hands over to another leader".to_owned();
+        shared.respond(task.origin, Release::Now, Err(Failure::NotReady(why)));
     }
 
     /// Keeps a request until there is a leader.
@@ -177,7 +210,7 @@ fn reachable_members(shared: &Shared) -> usize {
 /// This node goes away. If it leads, it asks another member to take over, so that clients wait less.
 pub(crate) fn hand_over(shared: &mut Shared) {
     let leads = shared.leader().is_some_and(|leader| leader.incarnation == shared.me() && !leader.is_unsafe);
-    let heir = shared.other_members().into_iter().find(|member: &Incarnation| shared.peers.is_reachable(*member));
+    let heir = shared.healthiest(shared.other_members().into_iter().filter(|member| shared.reaches(*member)));
     if leads && let Some(heir) = heir {
         shared.outbox.send(Release::Now, heir, crate::shared::message::Message::LeadTake);
     }

@@ -11,7 +11,7 @@
 //! Not here: what happens if nobody hears the leader (`lead`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 use super::Lead;
 use crate::base::id::{Incarnation, PartitionId};
@@ -27,6 +27,8 @@ const ASK_MS: u64 = 200;
 /// A leader that has not answered for so long is not heard any more. It is longer than the second for which
 /// a busy disk can hold up all answers.
 const SILENCE_MS: u64 = 1_500;
+/// While its sync has lasted so long, the leader also answers at once.
+const SLOW_SYNC_MS: Range<u64> = ASK_MS..1_000;
 /// Partitions that have been open for so long differ. So they are repaired, and not only compared.
 const OPEN_MS: u64 = 400;
 /// How many hash trees one question compares.
@@ -186,6 +188,11 @@ impl Lead {
         let same = roots.iter().filter(is_same).map(|(partition, _)| *partition).filter(both_read).collect();
         let books =
             (leader.incarnation == shared.me()).then(|| (self.books_of(shared, from), self.lag_of(shared, from)));
+        // Under load, the answer below waits for two syncs. A leader whose disk is only slow must be heard sooner.
+        if books.is_some() && SLOW_SYNC_MS.contains(&shared.sync_wait_ms()) && !planted(Bug::SlowLeaderReplaced) {
+            let sign = LeadTell { at, hears_leader: true, books: None, same: Vec::new() };
+            shared.outbox.send(Release::Now, from, Message::LeadTell(sign));
+        }
         let report = LeadTell { at, hears_leader: self.hears_leader(shared), books, same };
         // Order: the answer waits for the disk. A leader whose disk stands still is not heard.
         shared.outbox.send(Release::AfterSync, from, Message::LeadTell(report));

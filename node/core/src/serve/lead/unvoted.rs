@@ -13,7 +13,7 @@ use crate::serve::coordinator::Forwards;
 use crate::shared::Shared;
 
 impl Lead {
-    /// Looks for the first member that this node hears. A later one follows only after a while, because no
+    /// Looks for the first of the healthiest members that this node hears. A later one follows only after a while, because no
     /// node hears any other when it has just started. `is_lost`: the present leader is away for good.
     pub(super) fn choose_unvoted(
         &mut self,
@@ -27,9 +27,12 @@ impl Lead {
         let members = shared.layout.as_ref().map(Layout::in_order).unwrap_or_default();
         let is_there = |node: &Incarnation| *node == me || self.hears(shared, *node);
         let place = |node: Incarnation| members.iter().position(|member| *member == node);
-        let Some(first) = members.iter().copied().find(is_there) else { return };
+        let Some(first) = members.iter().copied().filter(is_there).min_by_key(|node| shared.health_of(*node)) else {
+            return;
+        };
         let is_overtaken = first == me && seen > leader.term;
-        let is_later = place(first) > place(leader.incarnation);
+        let is_later =
+            (shared.health_of(first), place(first)) > (shared.health_of(leader.incarnation), place(leader.incarnation));
         if (first != leader.incarnation && (!is_later || is_lost)) || is_overtaken {
             let term = seen.max(leader.term) + u64::from(first == me);
             let leader = Leader { incarnation: first, term, since_ms: shared.wall_ms(), is_unsafe: true };

@@ -1,5 +1,6 @@
 //! What a node reports of its work, for logs, metrics and the simulator.
 
+use super::Health;
 use crate::base::id::{Incarnation, PartitionId};
 
 /// What telemetry sees. Events are also counted by name, and `Status` shows the counts.
@@ -9,6 +10,7 @@ pub enum Event {
     PeerUp(Incarnation),
     PeerDown(Incarnation),
     PeerSuspected(Incarnation),
+    HealthChanged(Health),
     FencePassed,
     LayoutAdopted(u64),
     /// This node has left its cluster, and may be switched off.
@@ -62,6 +64,7 @@ impl Event {
             Event::PeerUp(_) => "peers_up",
             Event::PeerDown(_) => "peers_down",
             Event::PeerSuspected(_) => "peers_suspected",
+            Event::HealthChanged(_) => "health_changes",
             Event::FencePassed => "fences_passed",
             Event::LayoutAdopted(_) => "layouts_adopted",
             Event::Retired => "retirements",

@@ -64,6 +64,8 @@ pub struct RegionReply {
     pub op: u64,
     /// The gateway's newest token.
     pub token: FencingToken,
+    /// Whether another node of its region may be a better gateway.
+    pub is_sick: bool,
     /// What it says.
     pub answer: RegionAnswer,
 }

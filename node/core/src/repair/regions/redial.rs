@@ -1,0 +1,70 @@
+//! Looks for another gateway when the present one is silent, sick or takes no states. The address of a region leads to
+//! any of its nodes, so this node closes its stream and dials again, until a gateway answers that works.
+//!
+//! Invariant: the attempts are limited, so a region without a better node keeps its streams for seconds at a time.
+//! Not here: when a call is late (`sender`, `greetings`).
+
+use crate::base::planted::{Bug, planted};
+use crate::shared::Shared;
+use crate::shared::effect::RegionEffect;
+use crate::shared::outbox::Release;
+
+/// So many attempts may follow each other at once. After that, there is one in each timeout.
+const BURST: u64 = 12;
+/// A new stream has so many round trips for its first answer, and half an interval more.
+const ROUND_TRIPS: u64 = 6;
+
+/// Closes the stream to a region. The next one may reach another gateway, which has tokens of its own.
+pub(super) fn hang_up(shared: &mut Shared, name: &str) {
+    if let Some(link) = shared.links.of.get_mut(name) {
+        (link.offered, link.token) = (None, None);
+    }
+    shared.tell_driver(Release::Now, RegionEffect::Hangup { region: name.to_owned() });
+}
+
+/// Closes a stream that is of no use, and dials again at once if an attempt is left.
+pub(super) fn give_up(shared: &mut Shared, name: &str) {
+    if !try_another(shared, name) {
+        hang_up(shared, name);
+    }
+}
+
+/// Replaces the stream if an attempt is left. Returns whether it is being replaced.
+pub(super) fn try_another(shared: &mut Shared, name: &str) -> bool {
+    let (now, cost_ms, interval_ms) = (shared.now(), shared.region_timeout_ms(), shared.settings.region_interval_ms);
+    // Without a greeting, nobody knows how long an answer takes.
+    let Some(link) = shared.links.of.get_mut(name).filter(|link| link.greeting.is_some()) else { return false };
+    let redial = &mut link.redial;
+    let is_spent = now.until(redial.paid_at) > (BURST - 1) * cost_ms && !planted(Bug::RedialsForEver);
+    if redial.is_closing || is_spent {
+        return redial.is_closing;
+    }
+    (redial.is_closing, redial.paid_at) = (true, redial.paid_at.max(now).plus(cost_ms));
+    redial.answer_by = Some(now.plus(interval_ms / 2 + ROUND_TRIPS * link.round_trip_ms));
+    hang_up(shared, name);
+    true
+}
+
+/// A gateway has answered, and has said whether it is sick.
+pub(super) fn on_answer(shared: &mut Shared, name: &str, is_sick: bool) {
+    if let Some(link) = shared.links.of.get_mut(name).filter(|link| !link.redial.is_closing) {
+        link.redial.answer_by = None;
+    }
+    if is_sick && !planted(Bug::SickGatewayKept) {
+        try_another(shared, name);
+    }
+}
+
+/// Replaces the new streams that have not answered in time.
+pub(super) fn tick(shared: &mut Shared) {
+    let (now, mut silent) = (shared.now(), Vec::new());
+    for (name, link) in &mut shared.links.of {
+        if link.redial.answer_by.take_if(|at| *at <= now).is_some() {
+            link.redial.is_closing = false;
+            silent.push(name.clone());
+        }
+    }
+    for name in silent.iter().filter(|_| !planted(Bug::SilentGatewayAwaited)) {
+        try_another(shared, name);
+    }
+}

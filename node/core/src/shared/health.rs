@@ -1,0 +1,216 @@
+//! Whether this node and its peers can work, and who gets a job that one node must do. See `docs/design.md`, Health.
+//!
+//! A node that answers may still be full, cut off or stalled. Only the node itself can tell, so each judges its own
+//! health, and names it in every message. A job goes to the first candidate among those with the best health.
+//!
+//! Invariants: no promise about data rests on this. A node that was sick gets its jobs back only after it has been
+//! well for a while, and one that is merely slow never loses them.
+//! Not here: whether a peer answers at all (`peers`).
+
+use std::collections::BTreeMap;
+
+use super::Shared;
+use super::effect::Event;
+use super::message::Message;
+use super::outbox::Release;
+use crate::base::feature::Feature;
+use crate::base::id::{CommitNo, Incarnation, Process};
+use crate::base::planted::{Bug, planted};
+use crate::base::time::Time;
+
+/// Gossip brings a message every second. A node that gets none for so long has lost all its peers.
+const SILENCE_MS: u64 = 3_000;
+/// For so many replica timeouts a node must lack its peers before it is cut off. Links that restart are back sooner.
+const ALONE_TIMEOUTS: u64 = 2;
+/// A suspected peer keeps its jobs for so many replica timeouts. One that is only slow answers a probe by then.
+const SUSPECT_TIMEOUTS: u64 = 3;
+
+/// How well a node can work, from the best to the worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Health {
+    /// It can do every job.
+    #[default]
+    Working,
+    /// It works, but was sick a moment ago.
+    Recovering,
+    /// It has no memory for new keys.
+    IndexFull,
+    /// It has no space for new values.
+    DiskFull,
+    /// It reaches too few members for a quorum.
+    CutOff,
+    /// Its disk ends no sync.
+    Stalled,
+}
+
+impl Health {
+    /// All of them.
+    pub const ALL: [Health; 6] =
+        [Health::Working, Health::Recovering, Health::IndexFull, Health::DiskFull, Health::CutOff, Health::Stalled];
+
+    /// Whether something keeps the node from working now.
+    pub fn is_sick(self) -> bool {
+        self > Health::Recovering
+    }
+
+    /// Whether the node can serve requests, or at least pass them on.
+    pub fn can_serve(self) -> bool {
+        self < Health::CutOff
+    }
+}
+
+/// What a message says about the health of its sender.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HealthReport {
+    /// How often the health has changed in this boot. Messages overtake each other, and the highest count holds.
+    pub changes: u64,
+    /// The health after the last change.
+    pub health: Health,
+}
+
+/// The evidence for this node's health, and the reports of its peers.
+#[derive(Debug, Default)]
+pub(crate) struct HealthMonitor {
+    /// Only peers whose health has ever changed have an entry.
+    reports: BTreeMap<Incarnation, (Process, HealthReport)>,
+    /// Counts the events after which another peer may have a job.
+    pub(crate) peer_changes: u64,
+    /// Whether a member runs a release that knows no health. All must choose alike, so then nobody goes by it.
+    is_ignored: bool,
+    assessed_at: Option<Time>,
+    heard_at: Time,
+    alone_since: Option<Time>,
+    /// The last synced commit while a newer one waits, and since when it has been the last.
+    syncing: Option<(CommitNo, Time)>,
+    sick_at: Option<Time>,
+}
+
+impl HealthMonitor {
+    /// What `peer` has last said of itself.
+    pub(crate) fn reported(&self, peer: Incarnation) -> Health {
+        self.reports.get(&peer).map_or(Health::Working, |(_, report)| report.health)
+    }
+}
+
+impl Shared {
+    /// The health of this node.
+    pub(crate) fn health(&self) -> Health {
+        self.outbox.health.health
+    }
+
+    /// The health by which a member gets jobs.
+    pub(crate) fn health_of(&self, member: Incarnation) -> Health {
+        match member == self.me() {
+            _ if self.monitor.is_ignored => Health::Working,
+            true => self.health(),
+            false => self.monitor.reported(member),
+        }
+    }
+
+    /// Whether a member may have jobs. It answers, or has been suspected only for a moment.
+    pub(crate) fn is_present(&self, member: Incarnation) -> bool {
+        let timeouts = if planted(Bug::SuspectLosesJobs) { 0 } else { SUSPECT_TIMEOUTS };
+        member == self.me() || self.peers.is_present(member, self.now(), timeouts * self.settings.replica_timeout_ms)
+    }
+
+    /// Who of these members gets a job. Among equals, it is the first.
+    pub(crate) fn healthiest(&self, members: impl IntoIterator<Item = Incarnation>) -> Option<Incarnation> {
+        members.into_iter().filter(|member| self.is_present(*member)).min_by_key(|member| self.health_of(*member))
+    }
+
+    /// Whether a member answers also the questions that wait for its disk.
+    pub(crate) fn reaches_disk(&self, member: Incarnation) -> bool {
+        self.reaches(member) && self.health_of(member) != Health::Stalled
+    }
+
+    /// Whether clients should be sent away, because this node is stalled while a quorum of others is not.
+    pub(crate) fn is_stalled_alone(&self) -> bool {
+        let serves = |member: &Incarnation| self.is_present(*member) && self.monitor.reported(*member).can_serve();
+        self.health() == Health::Stalled && self.other_members().into_iter().filter(serves).count() >= self.quorum()
+    }
+
+    /// How many members are present, this one included.
+    pub(crate) fn count_present(&self) -> usize {
+        let members = self.layout.iter().flat_map(|layout| &layout.members);
+        members.filter(|member| self.is_present(member.incarnation)).count()
+    }
+
+    /// How many members the usual requests need. A majority is never cut off, whatever they ask for.
+    fn quorum(&self) -> usize {
+        let cluster = &self.settings.cluster;
+        let usual = if self.leader().is_some() { u32::MAX } else { cluster.read_quorum.max(cluster.write_quorum) };
+        self.majority_of_members().min(usual as usize)
+    }
+
+    /// Takes the report in a message of a peer.
+    pub(crate) fn hear_health(&mut self, from: Incarnation, process: Process, report: HealthReport) {
+        self.monitor.heard_at = self.now();
+        let is_new = match self.monitor.reports.get(&from) {
+            Some((_, last)) if planted(Bug::OldHealthReportHolds) => report != *last,
+            Some((known, last)) => *known != process || report.changes > last.changes,
+            None => report.changes > 0 && self.is_member(from),
+        };
+        if is_new {
+            self.monitor.reports.insert(from, (process, report));
+            self.monitor.peer_changes += 1;
+        }
+    }
+
+    /// Notes the newest commit at the end of a batch.
+    pub(crate) fn watch_sync(&mut self, commit: CommitNo) {
+        let (synced, now) = (self.outbox.synced, self.now());
+        let running = self.monitor.syncing.filter(|(last, _)| *last == synced || planted(Bug::SlowDiskIsStalled));
+        self.monitor.syncing = (commit > synced).then(|| (synced, running.map_or(now, |(_, since)| since)));
+    }
+
+    /// For how long the running sync has lasted, or 0 without one.
+    pub(crate) fn sync_wait_ms(&self) -> u64 {
+        let running = self.monitor.syncing.filter(|(last, _)| *last == self.outbox.synced);
+        running.map_or(0, |(_, since)| since.until(self.now()))
+    }
+
+    /// Counts the peers. That costs too much for every batch, so ticks do it.
+    pub(crate) fn watch_peers(&mut self) {
+        let (now, is_ignored) = (self.now(), self.member_without(Feature::Health).is_some());
+        let present = if self.monitor.heard_at.until(now) < SILENCE_MS { self.count_present() } else { 1 };
+        let is_alone = present < self.quorum() && !planted(Bug::CutOffUnnoticed);
+        let Shared { monitor, layout, .. } = self;
+        monitor.alone_since = is_alone.then(|| monitor.alone_since.unwrap_or(now));
+        monitor.reports.retain(|peer, _| layout.as_ref().is_some_and(|layout| layout.member(*peer).is_some()));
+        if monitor.is_ignored != is_ignored && !planted(Bug::HealthBesideOldRelease) {
+            monitor.is_ignored = is_ignored;
+            monitor.peer_changes += 1;
+        }
+    }
+
+    /// Judges this node, and tells the members of a change. `of_space`: its health as far as disk and index decide it.
+    pub(crate) fn assess_health(&mut self, of_space: Health) {
+        if self.not_ready().is_some() {
+            return;
+        }
+        let mut is_stalled = self.sync_wait_ms() >= self.settings.stall_ms && !planted(Bug::StallUnnoticed);
+        let (now, Shared { monitor, settings, .. }) = (self.now(), &mut *self);
+        // A process that stood still has lost its jobs without knowing it, and its disk had no chance to answer.
+        if monitor.assessed_at.replace(now).is_some_and(|at| at.until(now) >= settings.stall_ms) {
+            (is_stalled, monitor.syncing, monitor.alone_since, monitor.heard_at) = (false, None, None, now);
+            monitor.sick_at = Some(now).filter(|_| !planted(Bug::PauseUnnoticed));
+        }
+        let has_lasted = |since: Time, ms: u64| since.until(now) >= ms;
+        let found = if is_stalled {
+            Health::Stalled
+        } else if monitor.alone_since.is_some_and(|at| has_lasted(at, ALONE_TIMEOUTS * settings.replica_timeout_ms)) {
+            Health::CutOff
+        } else {
+            of_space
+        };
+        monitor.sick_at.take_if(|at| has_lasted(*at, settings.recovery_ms) || planted(Bug::JobsReturnAtOnce));
+        monitor.sick_at = found.is_sick().then_some(now).or(monitor.sick_at);
+        let health = if monitor.sick_at.is_some() { found.max(Health::Recovering) } else { found };
+        if health != self.health() {
+            self.outbox.health = HealthReport { changes: self.outbox.health.changes + 1, health };
+            self.outbox.observe(Event::HealthChanged(health));
+            // Any envelope carries the news, and this message asks for nothing.
+            self.other_members().into_iter().for_each(|to| self.outbox.send(Release::Now, to, Message::LayoutHave));
+        }
+    }
+}
