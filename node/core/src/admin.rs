@@ -10,6 +10,7 @@ use crate::data::held::Held;
 use crate::data::index::{positions, walk};
 use crate::data::tree::partition_range;
 use crate::node::Node;
+use crate::repair::regions::refill;
 use crate::serve::replica::{Loaded, load};
 use crate::shared::effect::{
     AdminReply, AdminRequest, Effect, Health, Inspected, NodeState, PartitionDigest, Peeked, Status,
@@ -69,6 +70,7 @@ impl Node {
                 self.shared.outbox.push(Release::Now, Effect::AdminReply { token, reply: AdminReply::Stalled });
                 return Ok(());
             }
+            AdminRequest::SyncRegion(name) => refill::on_request(&mut self.shared, &name),
             AdminRequest::Status => {
                 let mut status = Box::new(self.status());
                 status.moves.bytes_stored = self.bytes_stored(store);
@@ -123,7 +125,8 @@ impl Node {
         }))
     }
 
-    pub(crate) fn status(&self) -> Status {
+    /// What this node reports about itself, without the figures that need the store.
+    pub fn status(&self) -> Status {
         let owned = self.shared.ring.as_ref().map_or(0, |ring| ring.owned_by(self.shared.me()).len() as u32);
         let state = match (&self.shared.layout, self.shared.not_ready()) {
             _ if self.shared.halted.is_some() => NodeState::Halted,
@@ -159,6 +162,7 @@ impl Node {
             reaping: self.reaping.status(&self.shared),
             region: self.shared.regions().map(|regions| regions.name.clone()).unwrap_or_default(),
             regions: self.regions.status(&self.shared, &self.hints),
+            survey: self.surveys.status(&self.shared),
             index: self.admission.index.status(),
             quotas: self.quotas.usage(&self.shared),
             mark: self.shared.outbox.mark,

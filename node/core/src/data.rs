@@ -4,6 +4,7 @@
 //! - `map`: fields and counters that merge by themselves
 //! - `redis`: the keys of the Redis API, and their commands
 //! - `item_reaping`: which rules reap those two
+//! - `needs`: which states an earlier release would destroy
 //! - `record`: how a key is stored
 //! - `store`: a store in memory, and the suite for all stores
 //! - `minting`: who may create which write event
@@ -19,6 +20,7 @@ pub(crate) mod index;
 pub(crate) mod item_reaping;
 pub mod map;
 pub(crate) mod minting;
+pub(crate) mod needs;
 pub(crate) mod part;
 pub mod record;
 pub mod redis;

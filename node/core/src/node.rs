@@ -42,6 +42,7 @@ use crate::cluster::bootstrap::settings_by_layout;
 use crate::cluster::change::LayoutChanges;
 use crate::cluster::fence::RollbackFence;
 use crate::cluster::rebalancing::Rebalancing;
+use crate::cluster::survey::Surveys;
 use crate::data::applied::Covered;
 use crate::data::minting::Minting;
 use crate::placement::layout::Layout;
@@ -61,6 +62,7 @@ use crate::serve::quotas::Quotas;
 use crate::serve::watch::Watches;
 use crate::shared::Shared;
 use crate::shared::effect::{BackupHold, Effect, Health, Input, Request};
+use crate::shared::learned::Learned;
 use crate::shared::operation::Operation;
 use crate::shared::outbox::{Outbox, Release};
 use crate::shared::peers::Peers;
@@ -80,6 +82,7 @@ pub struct Node {
     pub(crate) rebalancing: Rebalancing,
     pub(crate) reaping: Reaping,
     pub(crate) regions: Regions,
+    pub(crate) surveys: Surveys,
     pub(crate) listings: Listings,
     pub(crate) watches: Watches,
     pub(crate) handover: Handover,
@@ -129,6 +132,7 @@ impl Node {
             healing: Healing::default(),
             rebalancing: Rebalancing::default(),
             regions: Regions::default(),
+            surveys: Surveys::default(),
             listings: Listings::default(),
             watches: Watches::default(),
             handover: Handover::default(),
@@ -142,6 +146,7 @@ impl Node {
             local_acks: VecDeque::new(),
             held: Vec::new(),
         };
+        node.shared.learned = Learned::open(store, process.boot)?;
         node.shared.hold = BackupHold::load(store)?;
         node.shared.halted = RollbackFence::why_halted(store)?;
         node.reaping.load_mark(store, &mut node.shared)?;
@@ -193,6 +198,7 @@ impl Node {
         }
         self.heal(store)?;
         self.regions.end_batch(store, &mut self.shared, &mut self.reaping);
+        self.surveys.end_batch(store, &mut self.shared);
         self.watches.interests.notify(&mut self.shared);
         self.covered.save(store);
         let commit = store.commit()?;
@@ -245,6 +251,7 @@ impl Node {
             self.lead.wake(&self.shared).filter(|_| !planted(Bug::NoWakeForHeartbeats)),
             self.watches.wake(&self.shared).filter(|_| !planted(Bug::NoWakeForWatches)),
             self.regions.wake(&self.shared),
+            self.surveys.wake(&self.shared),
             self.rebalancing.wake(&self.shared, &self.admission),
             self.reaping.wake(&self.shared, &self.admission),
         ]
@@ -438,6 +445,7 @@ impl Node {
         }
         self.antientropy.tick(store, &mut self.shared.outbox, &self.shared.peers, ring);
         self.shared.watch_peers();
+        self.surveys.tick(&mut self.shared);
         self.take_own_handoffs(store)?;
         self.tick_rebalancing(store)?;
         self.quotas.tick(store, &self.shared)?;

@@ -6,8 +6,9 @@
 //! - `outbox`, `operation`: what every protocol sends and reports through, and whose each operation is
 //! - `standing`, `members`, `partitions`, `peers`: whether this node may serve, who else is there, who owns
 //!   what, and who is reachable
-//! - `features`: what the releases of the other members can do
 //! - `health`: who can work, and who gets a job
+//! - `features`: what the releases of the other members and regions can do
+//! - `learned`: what this node remembers of them on its disk
 //! - `links`: which other regions answer
 //! - `respond`, `pace`: how requests are answered, and how fast
 //! - `rows`, `forwarded`: by which row of the layout a request goes, and the bytes of a forwarded one
@@ -18,6 +19,7 @@ pub mod effect;
 mod features;
 pub(crate) mod forwarded;
 mod health;
+pub(crate) mod learned;
 pub(crate) mod links;
 mod members;
 pub mod message;
@@ -43,6 +45,7 @@ use crate::placement::layout::{Layout, Leader};
 use crate::placement::ring::Ring;
 use effect::{BackupHold, Effect, Origin};
 use health::HealthMonitor;
+use learned::Learned;
 use links::Links;
 use operation::Operation;
 use outbox::{Outbox, Release};
@@ -56,6 +59,7 @@ pub(crate) struct Shared {
     pub(crate) peers: Peers,
     pub(crate) monitor: HealthMonitor,
     pub(crate) links: Links,
+    pub(crate) learned: Learned,
     pub(crate) layout: Option<Layout>,
     pub(crate) ring: Option<Ring>,
     pub(crate) timers: Timers<Operation>,
@@ -89,6 +93,7 @@ impl Shared {
             peers,
             monitor: HealthMonitor::default(),
             links: Links::default(),
+            learned: Learned::default(),
             layout: None,
             ring: None,
             timers: Timers::default(),
@@ -117,6 +122,13 @@ impl Shared {
     /// The wall clock, in milliseconds since 1970. Values expire by it, and no other promise rests on it.
     pub(crate) fn wall_ms(&self) -> u64 {
         self.settings.wall_at_zero_ms.saturating_add(self.now().0)
+    }
+
+    /// How far another wall clock is at least ahead, or behind if negative. It has shown `wall_ms` at some time since
+    /// `asked_at`, so a slow answer is never taken for a wrong clock.
+    pub(crate) fn clock_offset_ms(&self, asked_at: Time, wall_ms: u64) -> i64 {
+        let nearest = wall_ms.clamp(self.wall_ms().saturating_sub(asked_at.until(self.now())), self.wall_ms());
+        wall_ms.wrapping_sub(nearest) as i64
     }
 
     pub(crate) fn deadline(&self, at: Time, timeout_ms: u32) -> Time {

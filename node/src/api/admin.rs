@@ -322,6 +322,17 @@ impl Admin for AdminApi {
         }
     }
 
+    async fn sync_region(
+        &self,
+        request: Request<v1::SyncRegionRequest>,
+    ) -> Result<Response<v1::SyncRegionReply>, Status> {
+        self.fence.admit(request.metadata())?;
+        match self.ask(AdminRequest::SyncRegion(request.into_inner().region)).await? {
+            AdminReply::Syncing { is_mutual } => Ok(Response::new(v1::SyncRegionReply { is_mutual })),
+            _ => Err(wrong_kind()),
+        }
+    }
+
     async fn apply_faults(
         &self,
         request: Request<v1::ApplyFaultsRequest>,

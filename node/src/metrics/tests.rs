@@ -36,6 +36,7 @@ fn status() -> Status {
     Status {
         reaping: Default::default(),
         region: "eu".to_owned(),
+        survey: Default::default(),
         regions: vec![RegionStatus { name: "us".to_owned(), ..RegionStatus::default() }],
         index: IndexStatus { bytes: 95, bytes_max: 100, is_full: true },
         leader: Some(Leader { incarnation: PEER, term: 1, since_ms: 0, is_unsafe: false }),

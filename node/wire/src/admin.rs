@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use driftkv_core::config::{KEY_BYTES_CEILING, Mode};
 use driftkv_core::effect::{
-    AdminRequest, BackupHold, DamagedKey, NodeState, PartitionDigest, Peeked, PeerStatus, Status,
+    AdminRequest, BackupHold, DamagedKey, NodeState, PartitionDigest, Peeked, PeerStatus, Status, SurveyStatus,
 };
 use driftkv_core::id::{ClusterId, Incarnation, Key, PartitionId};
 use driftkv_core::layout::{Duty, Edit, Former, Layout, Member, Order, Restored, Slot};
@@ -289,6 +289,7 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
         counters: status.counters.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
         zone: status.zone.unwrap_or_else(|| about.zone.clone()),
         peers: status.peers.into_iter().map(peer).collect(),
+        survey: Some(survey(status.survey)),
         region: status.region,
         regions: status.regions.into_iter().map(regions::status).collect(),
         started_with: Some(about.started_with.clone()),
@@ -379,6 +380,10 @@ pub fn give_up(v1::GiveUpRequest { mut positions, .. }: v1::GiveUpRequest) -> Re
     positions.sort_unstable();
     positions.dedup();
     Ok(positions)
+}
+
+fn survey(SurveyStatus { level, level_needed, refused, clock_offsets_ms }: SurveyStatus) -> v1::SurveyStatus {
+    v1::SurveyStatus { level, level_needed, refused, clock_offsets_ms: clock_offsets_ms.into_iter().collect() }
 }
 
 fn peer(peer: PeerStatus) -> v1::PeerStatus {

@@ -23,8 +23,8 @@ use bytes::Bytes;
 use driftkv_core::chain::Ballot;
 use driftkv_core::config::KEY_BYTES_CEILING;
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RegionId, RequestId};
-use driftkv_core::message::Handover;
 use driftkv_core::message::{BootMark, Envelope, Fetch, FetchReply, LeadTell, Message, Purpose, Refusal, Replicate};
+use driftkv_core::message::{Handover, Survey};
 use driftkv_core::time::Time;
 use driftkv_proto::v1;
 use v1::envelope::Message as Wire;
@@ -90,6 +90,7 @@ fn message_to_wire(message: Message) -> Wire {
             })
         }
         Message::Swim(data) => Wire::Swim(data),
+        Message::Survey(Survey { op, wall_ms, facts }) => Wire::Survey(v1::Survey { op, wall_ms, facts }),
         Message::LayoutAsk => Wire::LayoutAsk(v1::LayoutAsk {}),
         Message::LayoutGive(layout) => Wire::LayoutGive(v1::LayoutGive { layout }),
         Message::LayoutHave => Wire::LayoutHave(v1::LayoutHave {}),
@@ -190,6 +191,7 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
             seen_commit: CommitNo(m.seen_commit),
         },
         Wire::Swim(data) => Message::Swim(data),
+        Wire::Survey(v1::Survey { op, wall_ms, facts }) => Message::Survey(Survey { op, wall_ms, facts }),
         Wire::LayoutAsk(_) => Message::LayoutAsk,
         Wire::LayoutGive(m) => Message::LayoutGive(m.layout),
         Wire::LayoutHave(_) => Message::LayoutHave,

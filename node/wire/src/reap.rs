@@ -1,6 +1,6 @@
 //! Converts the messages and the status of reaping.
 
-use driftkv_core::effect::{Blocker, ReapStatus};
+use driftkv_core::effect::{Blocker, ReapStatus, RegionBlocker};
 use driftkv_core::id::Incarnation;
 use driftkv_core::message::{Candidate, Mark, PauseReport, Reap};
 use driftkv_proto::v1;
@@ -74,10 +74,18 @@ pub(super) fn status(status: &ReapStatus, name: impl Fn(Incarnation) -> String) 
         };
         v1::ReapBlocker { name: name(member), reason: reason.to_owned(), for_ms }
     };
+    let region = |RegionBlocker { name, is_reachable, members, keys, for_ms }| v1::RegionBlocker {
+        name,
+        is_reachable,
+        members,
+        keys,
+        for_ms,
+    };
     let ReapStatus { keys_waiting, has_more, keys_removed, writers_dropped, .. } = *status;
     v1::ReapStatus {
         keys_waiting,
         has_more,
+        regions: status.regions.iter().cloned().map(region).collect(),
         blocked_by: status.blocked_by.iter().map(blocker).collect(),
         keys_removed,
         writers_dropped,

@@ -6,8 +6,9 @@ mod admin;
 mod tests;
 
 use bytes::Bytes;
+use driftkv_core::feature::Feature;
 use driftkv_core::id::{ClusterId, Key, Mark, RegionId};
-use driftkv_core::layout::{GreetedBucket, Greeting, Identity};
+use driftkv_core::layout::{GreetedBucket, Greeting, Identity, MEMBER_TEXT_BYTES_MAX, SyncReasons};
 use driftkv_core::message::{Candidate, Checked, Delivery, FencingToken, Fingerprint, Grant, Note, NoteStep, Progress};
 use driftkv_core::message::{RegionAnswer, RegionCall, RegionReply, RegionRequest, Relay, RelayKind};
 use driftkv_proto::v1;
@@ -21,13 +22,17 @@ pub(super) use admin::{declared, gone, status};
 
 /// What a release says that encodes and reaps states as this one does.
 const PROTOCOL: u32 = 1;
+/// The level of a region that names none.
+const UNNAMED_LEVEL: u32 = Feature::Regions.level();
+/// How many names of blocking members are taken from a greeting.
+const BLOCKERS_MAX: usize = 16;
 /// The most hashes, states or grants of one call.
 pub const ITEMS_MAX: usize = 8_192;
 const DELIVERIES: [Delivery; 3] = [Delivery::Missing, Delivery::Stored, Delivery::StaleToken];
 const CHECKS: [Checked; 3] = [Checked::Unknown, Checked::Delivered, Checked::Pending];
 
 /// The wire form of a call.
-pub fn call_to_wire(RegionCall { op, from, to, request }: RegionCall) -> v1::RegionCall {
+pub fn call_to_wire(RegionCall { op, from, to, level, request }: RegionCall) -> v1::RegionCall {
     let request = match request {
         RegionRequest::Greet(progress) => Request::Greet(progress_to_wire(progress)),
         RegionRequest::Offer(records) => Request::Offer(hashes_to_wire(&records)),
@@ -40,7 +45,7 @@ pub fn call_to_wire(RegionCall { op, from, to, request }: RegionCall) -> v1::Reg
         RegionRequest::Want(positions) => Request::Want(v1::RegionHashes { positions, item_hashes: Vec::new() }),
         RegionRequest::Note(note) => Request::Note(note_to_wire(note)),
     };
-    v1::RegionCall { op, from: from.0, to: to.0, request: Some(request) }
+    v1::RegionCall { op, from: from.0, to: to.0, level: Some(level), request: Some(request) }
 }
 
 /// Reads a call.
@@ -61,7 +66,13 @@ pub fn call_from_wire(call: v1::RegionCall) -> Result<RegionCall, Malformed> {
         Request::Want(hashes) => RegionRequest::Want(limited(hashes.positions)?),
         Request::Note(note) => RegionRequest::Note(note_from_wire(note)?),
     };
-    Ok(RegionCall { op: call.op, from: RegionId(call.from), to: RegionId(call.to), request })
+    Ok(RegionCall {
+        op: call.op,
+        from: RegionId(call.from),
+        to: RegionId(call.to),
+        level: call.level.unwrap_or(UNNAMED_LEVEL),
+        request,
+    })
 }
 
 /// The wire form of a reply.
@@ -203,62 +214,57 @@ fn note_from_wire(m: v1::RegionNote) -> Result<Note, Malformed> {
 }
 
 fn progress_to_wire(progress: Progress) -> v1::RegionProgress {
-    let Progress {
-        node,
-        members,
-        keys_pending,
-        partitions_syncing,
-        is_filling,
-        lag_ms,
-        oldest_ms,
-        hints,
-        is_linking,
-        is_relaying,
-    } = progress;
     v1::RegionProgress {
-        node,
-        members,
-        keys_pending,
-        partitions_syncing,
-        is_filling,
-        lag_ms,
-        oldest_ms,
-        hints,
-        is_linking,
-        is_relaying,
+        node: progress.node,
+        members: progress.members,
+        keys_pending: progress.keys_pending,
+        partitions_syncing: progress.partitions_syncing,
+        is_filling: progress.is_filling,
+        lag_ms: progress.lag_ms,
+        oldest_ms: progress.oldest_ms,
+        hints: progress.hints,
+        is_linking: progress.is_linking,
+        is_relaying: progress.is_relaying,
+        syncs: progress.syncs.map(syncs_to_wire),
     }
 }
 
 fn progress_from_wire(m: v1::RegionProgress) -> Progress {
-    let v1::RegionProgress {
-        node,
-        members,
-        keys_pending,
-        partitions_syncing,
-        is_filling,
-        lag_ms,
-        oldest_ms,
-        hints,
-        is_linking,
-        is_relaying,
-    } = m;
     Progress {
-        node,
-        members,
-        keys_pending,
-        partitions_syncing,
-        is_filling,
-        lag_ms,
-        oldest_ms,
-        hints,
-        is_linking,
-        is_relaying,
+        node: m.node,
+        members: m.members,
+        keys_pending: m.keys_pending,
+        partitions_syncing: m.partitions_syncing,
+        is_filling: m.is_filling,
+        lag_ms: m.lag_ms,
+        oldest_ms: m.oldest_ms,
+        hints: m.hints,
+        is_linking: m.is_linking,
+        is_relaying: m.is_relaying,
+        syncs: m.syncs.map(syncs_from_wire),
     }
 }
 
+fn syncs_to_wire(SyncReasons { lost_version, asked_ms }: SyncReasons) -> v1::SyncReasons {
+    v1::SyncReasons { lost_version, asked_ms }
+}
+
+fn syncs_from_wire(v1::SyncReasons { lost_version, asked_ms }: v1::SyncReasons) -> SyncReasons {
+    SyncReasons { lost_version, asked_ms }
+}
+
 fn greeting_to_wire(greeting: Greeting) -> v1::RegionGreeting {
-    let Greeting { name, identity, key_bytes_max, value_bytes_max, reap_after_ms, has_given_up, is_current, buckets } =
-        greeting;
+    let Greeting {
+        name,
+        identity,
+        key_bytes_max,
+        value_bytes_max,
+        reap_after_ms,
+        has_given_up,
+        is_current,
+        buckets,
+        ..
+    } = greeting;
     let region = |(name, id): (String, Option<RegionId>)| v1::GreetedRegion { name, id: id.unwrap_or_default().0 };
     let bucket = |(name, GreetedBucket { is_newcomer, is_linked, regions })| v1::GreetedBucket {
         name,
@@ -277,6 +283,11 @@ fn greeting_to_wire(greeting: Greeting) -> v1::RegionGreeting {
         buckets: buckets.into_iter().map(bucket).collect(),
         is_current,
         protocol: PROTOCOL,
+        level: Some(greeting.level),
+        wall_ms: greeting.wall_ms,
+        syncs: Some(syncs_to_wire(greeting.syncs)),
+        predecessors: greeting.predecessors.into_iter().map(cluster_to_wire).collect(),
+        reap_blockers: greeting.reap_blockers,
     }
 }
 
@@ -291,7 +302,22 @@ fn greeting_from_wire(m: v1::RegionGreeting) -> Result<Greeting, Malformed> {
         (name, GreetedBucket { is_newcomer, is_linked, regions: regions.into_iter().map(region).collect() })
     };
     let (identity, buckets) = (Identity { cluster, id: RegionId(m.id) }, m.buckets.into_iter().map(bucket).collect());
-    Ok(Greeting { name, identity, key_bytes_max, value_bytes_max, reap_after_ms, has_given_up, is_current, buckets })
+    let blockers = m.reap_blockers.into_iter().filter(|name| name.len() <= MEMBER_TEXT_BYTES_MAX);
+    Ok(Greeting {
+        name,
+        identity,
+        key_bytes_max,
+        value_bytes_max,
+        reap_after_ms,
+        has_given_up,
+        is_current,
+        buckets,
+        level: m.level.unwrap_or(UNNAMED_LEVEL),
+        wall_ms: m.wall_ms,
+        syncs: m.syncs.map(syncs_from_wire).unwrap_or_default(),
+        predecessors: limited(m.predecessors)?.iter().filter_map(|id| cluster_from_wire(id)).collect(),
+        reap_blockers: blockers.take(BLOCKERS_MAX).collect(),
+    })
 }
 
 fn cluster_to_wire(cluster: ClusterId) -> Bytes {

@@ -1672,6 +1672,9 @@ pub struct RegionCall {
     /// that of the region which it has linked under this address; 0: none yet
     #[prost(fixed64, tag = "3")]
     pub to: u64,
+    /// as in RegionGreeting
+    #[prost(uint32, optional, tag = "10")]
+    pub level: ::core::option::Option<u32>,
     #[prost(oneof = "region_call::Request", tags = "4, 5, 6, 7, 8, 9")]
     pub request: ::core::option::Option<region_call::Request>,
 }
@@ -1742,7 +1745,7 @@ pub struct RegionProgress {
     pub keys_pending: u64,
     #[prost(uint32, tag = "4")]
     pub partitions_syncing: u32,
-    /// it has not finished the first full sync of a bucket
+    /// it has not finished the first full sync of a bucket, or the one after a loss
     #[prost(bool, tag = "5")]
     pub is_filling: bool,
     /// the age of the oldest pending key that this node sends itself
@@ -1760,6 +1763,19 @@ pub struct RegionProgress {
     /// all that clients have written to this node has arrived, so its pending keys are from others
     #[prost(bool, tag = "10")]
     pub is_relaying: bool,
+    /// those for which it has begun full syncs; missing: it runs 0.4.0, or has no link yet
+    #[prost(message, optional, tag = "11")]
+    pub syncs: ::core::option::Option<SyncReasons>,
+}
+/// Both numbers only grow. A node that learns of a greater one offers that region all shared keys again.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SyncReasons {
+    /// the last version of that region's layout that has declared a member lost
+    #[prost(uint64, tag = "1")]
+    pub lost_version: u64,
+    /// since 1970, when either of the two regions has last asked for a full sync
+    #[prost(uint64, tag = "2")]
+    pub asked_ms: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RegionGreeting {
@@ -1787,6 +1803,20 @@ pub struct RegionGreeting {
     /// 1
     #[prost(uint32, tag = "10")]
     pub protocol: u32,
+    /// the lowest protocol level of its members; 0: not known; missing: 5, as in 0.4.0
+    #[prost(uint32, optional, tag = "11")]
+    pub level: ::core::option::Option<u32>,
+    /// the clock of this node, since 1970
+    #[prost(uint64, optional, tag = "12")]
+    pub wall_ms: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "13")]
+    pub syncs: ::core::option::Option<SyncReasons>,
+    /// the ids of the clusters that it or its partners have given up
+    #[prost(bytes = "bytes", repeated, tag = "14")]
+    pub predecessors: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// some members that keep it from reaping
+    #[prost(string, repeated, tag = "15")]
+    pub reap_blockers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GreetedBucket {
@@ -2695,11 +2725,44 @@ pub struct StatusReply {
     pub clients: ::core::option::Option<ClientStatus>,
     #[prost(message, repeated, tag = "41")]
     pub redis_refusals: ::prost::alloc::vec::Vec<RedisRefusals>,
+    /// missing: the node runs a release before 0.5.0
+    #[prost(message, optional, tag = "51")]
+    pub survey: ::core::option::Option<SurveyStatus>,
     /// the name of this region; empty: it has none
     #[prost(string, tag = "42")]
     pub region: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "43")]
     pub regions: ::prost::alloc::vec::Vec<RegionStatus>,
+}
+/// What one node knows of the releases and clocks of the members.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SurveyStatus {
+    /// their lowest protocol level; 0: not known
+    #[prost(uint32, tag = "1")]
+    pub level: u32,
+    /// a node below this level would destroy data of the cluster; 0: there is no such data
+    #[prost(uint32, tag = "2")]
+    pub level_needed: u32,
+    /// the members that are refused for that reason
+    #[prost(string, repeated, tag = "3")]
+    pub refused: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// How far the clock of each reachable member is at least ahead of this node's, or behind if negative.
+    #[prost(btree_map = "string, sint64", tag = "4")]
+    pub clock_offsets_ms: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        i64,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SyncRegionRequest {
+    #[prost(string, tag = "1")]
+    pub region: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SyncRegionReply {
+    /// false: that region runs 0.4.0, so it gets our keys, but does not offer its own
+    #[prost(bool, tag = "1")]
+    pub is_mutual: bool,
 }
 /// What one node knows of another region.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2750,6 +2813,15 @@ pub struct RegionStatus {
     /// since it last sent this node a call or a part of one, if that was in the last seconds
     #[prost(uint64, optional, tag = "17")]
     pub called_ms: ::core::option::Option<u64>,
+    /// the lowest protocol level of its members; 0: not known
+    #[prost(uint32, tag = "18")]
+    pub level: u32,
+    /// how far its clock is at least ahead of this node's, or behind if negative
+    #[prost(sint64, optional, tag = "19")]
+    pub clock_offset_ms: ::core::option::Option<i64>,
+    /// This node knows of the members that it had lost so long ago. Missing: one of the two runs 0.4.0.
+    #[prost(uint64, optional, tag = "20")]
+    pub losses_known_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionReport {
@@ -2935,6 +3007,25 @@ pub struct ReapStatus {
     /// from keys that live, since the process started
     #[prost(uint64, tag = "5")]
     pub writers_dropped: u64,
+    #[prost(message, repeated, tag = "6")]
+    pub regions: ::prost::alloc::vec::Vec<RegionBlocker>,
+}
+/// A region without whose consent nothing is removed from the buckets that it shares.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RegionBlocker {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_reachable: bool,
+    /// some of its members that block; none: it is catching up, or does not say
+    #[prost(string, repeated, tag = "3")]
+    pub members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// those of `keys_waiting` that are due, and wait for it
+    #[prost(uint64, tag = "4")]
+    pub keys: u64,
+    /// for how long this process has seen that
+    #[prost(uint64, tag = "5")]
+    pub for_ms: u64,
 }
 /// A member without whose consent nothing is removed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3990,6 +4081,32 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "GiveUp"));
             self.inner.unary(req, path, codec).await
         }
+        /// Has all nodes of this region and of another offer each other all shared keys. Only those that differ are sent. It
+        /// answers at once, and nodes that are away take part when they return.
+        pub async fn sync_region(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SyncRegionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SyncRegionReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/driftkv.v1.Admin/SyncRegion",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("driftkv.v1.Admin", "SyncRegion"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Injects faults. Refused unless the node was started with --allow-faults.
         pub async fn apply_faults(
             &mut self,
@@ -4178,6 +4295,12 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::GiveUpRequest>,
         ) -> std::result::Result<tonic::Response<super::GiveUpReply>, tonic::Status>;
+        /// Has all nodes of this region and of another offer each other all shared keys. Only those that differ are sent. It
+        /// answers at once, and nodes that are away take part when they return.
+        async fn sync_region(
+            &self,
+            request: tonic::Request<super::SyncRegionRequest>,
+        ) -> std::result::Result<tonic::Response<super::SyncRegionReply>, tonic::Status>;
         /// Injects faults. Refused unless the node was started with --allow-faults.
         async fn apply_faults(
             &self,
@@ -5050,6 +5173,49 @@ pub mod admin_server {
                     };
                     Box::pin(fut)
                 }
+                "/driftkv.v1.Admin/SyncRegion" => {
+                    #[allow(non_camel_case_types)]
+                    struct SyncRegionSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::SyncRegionRequest>
+                    for SyncRegionSvc<T> {
+                        type Response = super::SyncRegionReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SyncRegionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::sync_region(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SyncRegionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/driftkv.v1.Admin/ApplyFaults" => {
                     #[allow(non_camel_case_types)]
                     struct ApplyFaultsSvc<T: Admin>(pub Arc<T>);
@@ -5316,7 +5482,7 @@ pub struct Envelope {
     pub health_changes: u64,
     #[prost(
         oneof = "envelope::Message",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 50"
     )]
     pub message: ::core::option::Option<envelope::Message>,
 }
@@ -5390,7 +5556,20 @@ pub mod envelope {
         Handover(super::Handover),
         #[prost(message, tag = "42")]
         Relay(super::Relay),
+        #[prost(message, tag = "50")]
+        Survey(super::Survey),
     }
+}
+/// Tells a member of level 6 or more what the sender has learned about releases and regions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Survey {
+    #[prost(fixed64, tag = "1")]
+    pub op: u64,
+    /// the clock of the member that answers; missing in the question
+    #[prost(uint64, optional, tag = "2")]
+    pub wall_ms: ::core::option::Option<u64>,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub facts: ::prost::bytes::Bytes,
 }
 /// Asks a member to finish the Redis transactions that it should no longer run, or says that it has.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

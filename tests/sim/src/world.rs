@@ -240,6 +240,7 @@ impl World {
         let config = self.config(node);
         let mut settings = Settings::new(incarnation(node), config);
         settings.seed = self.seed ^ (node as u64) << 48 ^ u64::from(self.machines[node].boot) << 32;
+        settings.level = self.machines[node].level.unwrap_or(settings.level);
         settings.replica_timeout_ms = 120;
         settings.gets_ask_all = self.seed % 31 % 2 == 1;
         // Some requests live long enough to wait for the next leader.

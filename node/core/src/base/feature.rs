@@ -4,7 +4,7 @@
 //! would otherwise switch the feature off until the last node is upgraded.
 //! Not here: which members have a feature (`shared/features.rs`).
 
-/// The protocol level of this program. Only its handshakes read it. It is above that of the last release even
+/// The protocol level of this program. Nodes tell it to each other. It is above that of the last release even
 /// before a feature needs that, so the upgrade tests always mix two levels.
 pub const LEVEL: u32 = 6;
 
@@ -35,6 +35,10 @@ pub enum Feature {
     Regions,
     /// Times of writes that are finer than a millisecond.
     ClockTicks,
+    /// Surveys, by which members tell each other what they have learned.
+    Surveys,
+    /// Full syncs after a loss in another region, and on demand.
+    Refills,
 }
 
 impl Feature {
@@ -51,6 +55,7 @@ impl Feature {
             | Feature::Redis
             | Feature::Regions
             | Feature::ClockTicks => 5,
+            Feature::Surveys | Feature::Refills => 6,
         }
     }
 }

@@ -446,6 +446,18 @@ pub enum Bug {
     MergeNeedsOneCopy,
     /// The context of a linked region is refused (Regions).
     ForeignContextRefused,
+    /// A node forgets the levels of members and regions when it restarts (Levels).
+    LevelsForgotten,
+    /// A region names the level of the node that answers, and not its lowest (Levels).
+    GatewayNamesOwnLevel,
+    /// A node ignores what other members have learned (Levels).
+    FactsNotPassedOn,
+    /// A region does not tell the others that it has lost a member (Regions).
+    LossNotReported,
+    /// A region does not tell the other that a full sync was asked for (Regions).
+    SyncOnDemandIsOneWay,
+    /// A record that was given up during a cut is asked for only until the next restart (Regions).
+    WantsEndWithBoot,
     /// The pauses of a key go on doubling after a round that all have granted (Reaping).
     PausesGrowAcrossRounds,
     /// A node does not notice that its disk ends no sync (Health).

@@ -3,6 +3,7 @@
 
 use crate::base::buckets::Buckets;
 use crate::base::config::ClusterConfig;
+use crate::base::feature::LEVEL;
 use crate::base::id::Incarnation;
 use crate::base::script::Interpreter;
 
@@ -14,6 +15,8 @@ pub struct Settings {
     /// The incarnations that the data directory had before it was restored from backups.
     pub restored_from: Vec<Incarnation>,
     pub cluster: ClusterConfig,
+    /// The protocol level of this node. Only the simulator lowers it.
+    pub level: u32,
     /// Seeds the generator and names this boot to the rollback fence. Each start needs another
     /// random number.
     pub seed: u64,
@@ -84,6 +87,7 @@ impl Settings {
         Settings {
             incarnation,
             cluster,
+            level: LEVEL,
             restored_from: Vec::new(),
             seed: incarnation.0,
             timeout_ms: 5_000,

@@ -21,7 +21,7 @@ impl Node {
         at: Time,
         envelope: Envelope,
     ) -> Result<(), StoreError> {
-        if self.shared.halted.is_some() {
+        if self.shared.halted.is_some() || self.shared.is_refused(from) {
             return Ok(());
         }
         if self.shared.peers.is_elsewhere(from, envelope.sender()) {
@@ -108,6 +108,7 @@ impl Node {
                     is_forwarding,
                 );
             }
+            Message::Survey(survey) => self.surveys.on_survey(&mut self.shared, from, survey),
             Message::Reap(message) => self.on_reap(store, from, message)?,
             Message::Relay(relay) => self.regions.on_relay(store, &mut self.shared, &mut self.reaping, from, relay),
             // These say something about one term only.
@@ -167,7 +168,8 @@ impl Node {
         synced: CommitNo,
         level: u32,
     ) -> Result<(), StoreError> {
-        if self.shared.has_left(peer) || !self.shared.peers.link_up(peer, process, level, self.shared.now()) {
+        let is_welcome = !self.shared.has_left(peer) && self.surveys.on_link_up(&mut self.shared, peer, level);
+        if !is_welcome || !self.shared.peers.link_up(peer, process, level, self.shared.now()) {
             return Ok(());
         }
         self.shared.peers.hear(peer, process, synced);

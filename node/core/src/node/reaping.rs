@@ -52,7 +52,7 @@ impl Node {
             // The foreign states that wait here have their tokens checked in the step that puts them.
             regions,
             // These hold no state of a key.
-            shared, minting, covered, admission, quotas,
+            shared, minting, covered, admission, quotas, surveys: _,
             watches: _, handover: _, fence: _, changes: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
         } = self;
         let busy = || {

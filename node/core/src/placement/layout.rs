@@ -16,7 +16,7 @@ mod step;
 mod wire;
 
 pub use edit::{Edit, Order};
-pub use regions::{GreetedBucket, Greeting, Identity, Region, Regions, Sharing, Stage};
+pub use regions::{GreetedBucket, Greeting, Identity, Region, Regions, Sharing, Stage, SyncReasons};
 pub use restore::Restored;
 pub use slot::{Joiner, Slot};
 pub use step::Progress;
@@ -375,6 +375,11 @@ impl Layout {
     /// What is known of a data directory that has left the cluster.
     pub fn former(&self, incarnation: Incarnation) -> Option<&Former> {
         self.former.iter().find(|former| former.incarnation == incarnation)
+    }
+
+    /// The last version that has declared a member lost; 0 if none has.
+    pub(crate) fn lost_version(&self) -> u64 {
+        self.former.iter().rfind(|former| former.is_lost).map_or(0, |former| former.version)
     }
 
     /// Takes a member out for good.

@@ -42,6 +42,7 @@ use crate::base::store::{Entry, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
 use crate::data::causality::{Actor, Outline, State};
+use crate::data::index::position_of;
 use crate::data::item_reaping::ItemReaping;
 use crate::data::map::{self, ProvisionalClock};
 use crate::data::part::start_of;
@@ -177,6 +178,7 @@ impl Reaping {
     /// The record of `key`, which lies at `place`, has a new state.
     fn wrote(&mut self, shared: &Shared, (key, place): (&Key, &[u8]), state: &State, hash: u64) {
         self.backlog.note(place, state, hash);
+        self.deferred.forget(position_of(place));
         // What map compaction writes does not make a map busy.
         let is_update = is_leaderless_map(shared, key) && !self.pauses.has(key);
         if is_update && !self.busy.touch(key, self.backlog.age) && self.backlog.is_first_to_offer(place) {
@@ -364,6 +366,7 @@ impl Observer for Reaping {
 
     fn on_discard(&mut self, id: RecordId) {
         self.backlog.remove(&start_of(id.position));
+        self.deferred.forget(id.position);
     }
 }
 

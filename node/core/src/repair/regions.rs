@@ -9,6 +9,7 @@
 //! 4. The node that it reaches is the `gateway`. It puts each state, and looks up offered hashes (`lookups`).
 //!    A sick one is replaced (`redial`).
 //! 5. A client can wait until its write has arrived (`waits`).
+//! 6. After a loss, or on demand, all keys are offered again (`refill`).
 //!
 //! Invariant: what a reader holds of a shared key has reached each partner, or is in the reader's backlog, or is
 //! covered by one of its full syncs.
@@ -19,9 +20,11 @@ mod checks;
 mod full_sync;
 mod gateway;
 mod greetings;
+mod levels;
 mod lookups;
 mod partner;
 mod redial;
+pub(crate) mod refill;
 mod sender;
 mod tokens;
 mod waits;
@@ -124,7 +127,7 @@ impl Regions {
             }
             RegionRequest::Offer(records) => return self.lookups.begin(shared, &mut self.post, asker, region, records),
             RegionRequest::States { token, states, note } => {
-                return self.gateway.take(shared, asker, (region, token), states, note);
+                return self.gateway.take(shared, asker, (region, call.level, token), states, note);
             }
             RegionRequest::Grants(grants) => gateway::pass_grants(shared, &mut self.post, region, grants),
             RegionRequest::Want(positions) => gateway::pass_want(shared, &mut self.post, region, &positions),
@@ -253,6 +256,8 @@ impl Regions {
         if shared.regions().is_none() {
             return;
         }
+        self.upkeep.secure_wants(&self.partners, shared);
+        self.partners.values_mut().for_each(|partner| partner.refill(store, shared));
         self.gateway.finish_merges(shared, &mut self.post);
         loop {
             self.waits.answer_flushes(shared, &mut self.post, &mut self.partners);

@@ -21,6 +21,7 @@ use crate::data::held::Held;
 use crate::placement::layout::{Layout, Leader, Order, Restored};
 use crate::shared::message::{Class, Envelope, Mark};
 pub use admin::{BackupHold, Blocker, DamagedKey, Filter, List, Listed, MoveStatus, ReapStatus, Shown};
+pub use admin::{RegionBlocker, SurveyStatus};
 pub use client::{Achieved, Answerer, Get, ReadMode, Reply, Request};
 pub use event::Event;
 pub use failure::Failure;
@@ -98,6 +99,8 @@ pub enum AdminRequest {
     List(List),
     /// Answer when other regions have a write. Clients ask for this.
     WaitForRegions(Box<RegionWait>),
+    /// Begin full syncs with the region of this name, in both directions.
+    SyncRegion(String),
     /// Show the state of this node.
     Status,
     /// The digest of one partition as this node stores it.
@@ -232,6 +235,7 @@ pub struct Status {
     /// The name of this region, and the others.
     pub region: String,
     pub regions: Vec<RegionStatus>,
+    pub survey: SurveyStatus,
     pub index: IndexStatus,
     pub quotas: Vec<QuotaUsage>,
     /// The last round of reaping, and the lowest mark of a copy that may be restored together with this disk.
@@ -290,6 +294,10 @@ pub enum AdminReply {
     GaveUp(u64),
     Held(Option<BackupHold>),
     Listed(Result<Listed, Failure>),
+    /// The full syncs have begun. They are mutual unless the other region is too old to be asked.
+    Syncing {
+        is_mutual: bool,
+    },
     /// Whether the regions have the write.
     Delivered(Result<(), Failure>),
     /// The node has no status, because its disk ends no sync.

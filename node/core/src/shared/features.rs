@@ -1,6 +1,11 @@
-//! The one place that answers which members have a feature, by the protocol level of their last handshake.
-//! A member that has not shaken hands since this node started neither has nor lacks one. Requests are refused only
-//! for a member that lacks their feature, so that an absent one stops nothing. Work that can wait needs all to have it.
+//! The one place that answers which members and regions have a feature, by their protocol levels. See
+//! `docs/design.md`, Levels.
+//!
+//! - The questions about peers and members go by the handshakes of this boot. A member without one neither has nor
+//!   lacks a feature. They decide which messages may be sent.
+//! - The questions about *holders* decide what may be written. The holders of a bucket are all members, and the regions
+//!   that it has accepted. Their levels are remembered (`learned`), so an absent one switches nothing off.
+//! - A member or region that turns out to be too old for what was written is kept away from it.
 
 use super::Shared;
 use crate::base::feature::Feature;
@@ -32,5 +37,62 @@ impl Shared {
     pub(crate) fn all_members_have(&self, feature: Feature) -> bool {
         let mut members = self.layout.iter().flat_map(|layout| &layout.members).map(|member| member.incarnation);
         members.all(|member| member == self.me() || self.peer_has(member, feature) == Some(true))
+    }
+
+    /// Whether all holders of `bucket` are known to have the feature.
+    #[allow(dead_code)]
+    pub(crate) fn holders_have(&self, feature: Feature, bucket: &[u8]) -> bool {
+        self.holder_levels(bucket).all(|(.., level)| level >= feature.level())
+    }
+
+    /// Says which holder of `bucket` is not known to have the feature, and what to do.
+    #[allow(dead_code)]
+    pub(crate) fn holder_without(&self, feature: Feature, bucket: &[u8]) -> Option<String> {
+        let lacking = self.holder_levels(bucket).filter(|(.., level)| *level < feature.level());
+        let (kind, name, level) = lacking.max_by_key(|(.., level)| *level)?;
+        Some(match level {
+            0 => format!("the {kind} {name} has not said yet which release it runs; bring it back first"),
+            _ => format!("the {kind} {name} runs an older release; upgrade it first"),
+        })
+    }
+
+    /// The level of this cluster, which is the lowest of its members. It is 0 if that is not known.
+    pub(crate) fn members_level(&self) -> u32 {
+        let levels = self.member_levels().map(|(_, level)| level);
+        levels.min().filter(|_| !planted(Bug::GatewayNamesOwnLevel)).unwrap_or(self.settings.level)
+    }
+
+    /// The same for another region.
+    pub(crate) fn region_level(&self, name: &str) -> u32 {
+        let greeted = self.links.of.get(name).and_then(|link| Some(link.greeting.as_ref()?.level));
+        let remembered = || Some(self.learned.region(self.regions()?.others.get(name)?.identity?.id).level);
+        remembered().filter(|level| *level > 0).or(greeted).unwrap_or(0)
+    }
+
+    /// Whether a region of this level could destroy what `bucket` holds.
+    pub(crate) fn is_too_old_for(&self, level: u32, bucket: &[u8]) -> bool {
+        level < self.learned.level_needed_by(bucket)
+    }
+
+    /// Whether this node neither hears nor asks `peer`, because its release would destroy what the cluster holds.
+    pub(crate) fn is_refused(&self, peer: Incarnation) -> bool {
+        let needed = self.learned.level_needed();
+        needed > 0 && self.learned.member_level(peer).is_some_and(|level| level < needed)
+    }
+
+    fn member_levels(&self) -> impl Iterator<Item = (&str, u32)> {
+        let members = self.layout.iter().flat_map(|layout| &layout.members);
+        members.filter(|member| !self.is_refused(member.incarnation)).map(|member| {
+            let own = (member.incarnation == self.me()).then_some(self.settings.level);
+            let heard = own.or_else(|| self.learned.member_level(member.incarnation));
+            (member.name.as_str(), heard.unwrap_or(self.learned.assumed_level()))
+        })
+    }
+
+    /// Each holder with its kind, its name and its level.
+    fn holder_levels(&self, bucket: &[u8]) -> impl Iterator<Item = (&str, &str, u32)> {
+        let regions = self.regions().into_iter().flat_map(move |regions| regions.accepted_by(bucket));
+        let regions = regions.map(|name| ("region", name.as_str(), self.region_level(name)));
+        self.member_levels().map(|(name, level)| ("node", name, level)).chain(regions)
     }
 }

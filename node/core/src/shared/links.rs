@@ -42,6 +42,8 @@ pub(crate) struct Link {
     pub(crate) answered_at: Time,
     pub(crate) steady_since: Time,
     pub(crate) round_trip_ms: u64,
+    /// How far the clock of its gateway is at least ahead, or behind if negative.
+    pub(crate) clock_offset_ms: Option<i64>,
     /// The gateway's newest token, and the newest one that this node may use.
     pub(crate) offered: Option<FencingToken>,
     pub(crate) token: Option<FencingToken>,
@@ -117,10 +119,10 @@ impl Shared {
     /// Reads a client's token for `key` as one of this cluster, or else as one of another region of its bucket.
     pub(crate) fn read_token<T, E>(&self, key: &Key, read: impl Fn(ClusterId) -> Result<T, E>) -> Result<T, E> {
         read(self.cluster_id()).or_else(|error| {
-            let others = self
-                .regions()
-                .filter(|_| !planted(Bug::ForeignContextRefused))
-                .map(|regions| regions.clusters_of(&key.bucket_name()));
+            let others = self.regions().filter(|_| !planted(Bug::ForeignContextRefused)).map(|regions| {
+                let inherits = regions.has_begun(&key.bucket_name());
+                regions.clusters_of(&key.bucket_name()).chain(self.learned.predecessors().filter(move |_| inherits))
+            });
             others.into_iter().flatten().find_map(|cluster| read(cluster).ok()).ok_or(error)
         })
     }
@@ -159,8 +161,13 @@ impl Shared {
         }
         if let Some((regions, other)) = self.regions().and_then(|regions| Some((regions, regions.others.get(&region)?)))
         {
-            let call =
-                RegionCall { op, from: regions.id, to: other.identity.map(|it| it.id).unwrap_or_default(), request };
+            let call = RegionCall {
+                op,
+                from: regions.id,
+                to: other.identity.map(|it| it.id).unwrap_or_default(),
+                level: self.members_level(),
+                request,
+            };
             self.tell_driver(release, RegionEffect::Call { region, call });
         }
         op

@@ -5,6 +5,7 @@
 //!               after every boot; the node serves once a majority has answered
 //! membership    Swim         opaque to us, see `membership`
 //! health        each envelope names that of its sender; node -> all LayoutHave when it changes
+//! survey        node -> peer Survey            peer -> node Survey, with its clock
 //! layout        node -> peer LayoutAsk         peer -> node LayoutGive
 //!               for a node that missed the bootstrap or a change; LayoutHave once it is on disk
 //! change        P -> all     Prepare           all -> P     Promise | Outvoted
@@ -55,6 +56,7 @@ pub use crate::base::id::Mark;
 use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, Process, RegionId, RequestId};
 use crate::base::time::Time;
 use crate::placement::chain::{Ballot, Vote};
+pub use crate::placement::layout::SyncReasons;
 use crate::shared::health::HealthReport;
 pub use moves::{ListAsk, ListPart, ListedState, Move, Seen, Witness};
 pub use reap::{Candidate, PauseReport, Reap};
@@ -210,6 +212,17 @@ pub struct BootMark {
     pub end: CommitNo,
 }
 
+/// Tells a member what the sender has learned, and asks for its clock or answers with one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Survey {
+    /// The operation of the member that asks.
+    pub op: u64,
+    /// The wall clock of the member that answers; `None` in the question.
+    pub wall_ms: Option<u64>,
+    /// The encoded facts (`learned`).
+    pub facts: Bytes,
+}
+
 /// The answer to a `LeadAsk`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeadTell {
@@ -241,6 +254,7 @@ pub enum Message {
         seen_commit: CommitNo,
     },
     Swim(Bytes),
+    Survey(Survey),
     LayoutAsk,
     LayoutGive(Bytes),
     /// The sender has the version that its envelope names on disk.

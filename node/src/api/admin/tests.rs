@@ -162,6 +162,7 @@ async fn status_layout_and_digest_come_from_the_engine() {
         assert!(matches!(request, AdminRequest::Status));
         let status = CoreStatus {
             region: String::new(),
+            survey: Default::default(),
             regions: Vec::new(),
             keys_damaged: 0,
             keys_lost: 0,

@@ -71,5 +71,8 @@ pub(crate) fn status(status: RegionStatus) -> v1::RegionStatus {
         clock_ms: status.clock_ms,
         is_crossing: status.is_crossing,
         called_ms: status.called_ms,
+        level: status.level,
+        clock_offset_ms: status.clock_offset_ms,
+        losses_known_ms: status.losses_known_ms,
     }
 }

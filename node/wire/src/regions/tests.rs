@@ -4,7 +4,7 @@
 use super::*;
 
 fn call(request: Request) -> Result<RegionCall, Malformed> {
-    call_from_wire(v1::RegionCall { op: 1, from: 2, to: 3, request: Some(request) })
+    call_from_wire(v1::RegionCall { op: 1, from: 2, to: 3, level: None, request: Some(request) })
 }
 
 #[test]
@@ -28,4 +28,12 @@ fn the_reply_of_a_later_release_confirms_only_what_this_one_understands() {
     assert!(
         reply(Answer::Greeting(greeting(PROTOCOL))).is_ok() && reply(Answer::Greeting(greeting(PROTOCOL + 1))).is_err()
     );
+}
+
+#[test]
+fn a_region_that_names_no_level_has_that_of_0_4_0() {
+    assert_eq!(call(Request::Greet(v1::RegionProgress::default())).unwrap().level, 5);
+    let greeting = v1::RegionGreeting { cluster_id: vec![1; 16].into(), protocol: PROTOCOL, ..Default::default() };
+    let read = |level| greeting_from_wire(v1::RegionGreeting { level, ..greeting.clone() }).unwrap().level;
+    assert_eq!([None, Some(0), Some(6)].map(read), [5, 0, 6]);
 }

@@ -87,6 +87,7 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
             hold: None,
             quotas: Vec::new(),
             region: String::new(),
+            survey: Default::default(),
             regions: Vec::new(),
             mark: Default::default(),
             restore_floor: Default::default(),

@@ -39,8 +39,8 @@ pub fn lose_two(cast: &mut Cast<'_>, world: &mut World) {
     }
 }
 
-/// Destroys two machines. Returns the order that replaces them, or that may just remove them unless it `needs_heirs`.
-pub fn destroy(world: &mut World, nodes: [usize; 2], needs_heirs: bool) -> Order {
+/// Destroys machines. Returns the order that replaces them, or that may just remove them unless it `needs_heirs`.
+pub fn destroy(world: &mut World, nodes: impl IntoIterator<Item = usize>, needs_heirs: bool) -> Order {
     let judge = world.judge_mut();
     judge.has_moves = true;
     judge.facts.forgotten_up_to = judge.facts.sent.keys().next_back().copied();

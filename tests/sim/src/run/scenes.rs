@@ -22,7 +22,13 @@ mod timers;
 
 fn all() -> impl Iterator<Item = &'static Scene> {
     let of_modes = [maps::scenes::SCENES, redis::scenes::SCENES, sickness::scenes::SCENES];
-    let of_regions = [regions::scenes::SCENES, regions::scenes::local::SCENES, regions::scenes::parted::SCENES];
+    let of_regions = [
+        regions::scenes::SCENES,
+        regions::scenes::local::SCENES,
+        regions::scenes::parted::SCENES,
+        regions::scenes::levels::SCENES,
+        regions::scenes::refills::SCENES,
+    ];
     of_modes.into_iter().chain(of_regions).chain([disks::SCENES, reaping::SCENES, timers::SCENES]).flatten()
 }
 

@@ -1,6 +1,7 @@
 //! Which clusters share their bucket, and what the oracle for regions is shown of their disks.
 //! Not here: the streams between them (`wan`).
 
+use driftkv_core::effect::Status;
 use driftkv_core::layout::Layout;
 use driftkv_core::node::Node;
 use driftkv_core::time::Time;
@@ -36,6 +37,11 @@ impl World {
     /// The settings with which the nodes of all regions start next.
     pub fn region_tuning(&mut self) -> &mut RegionTuning {
         self.tuning.regions.as_mut().expect("the run has regions")
+    }
+
+    /// What a node that runs reports.
+    pub fn status(&self, node: usize) -> Status {
+        self.machines[node].node.as_ref().expect("the node runs").status()
     }
 
     /// The clusters with which the shared bucket is exchanged under this layout.

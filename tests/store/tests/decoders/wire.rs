@@ -77,7 +77,9 @@ fn region_calls() -> Vec<Bytes> {
         Note(note),
     ];
     requests
-        .map(|request| v1::RegionCall { op: 1, from: 2, to: 3, request: Some(request) }.encode_to_vec().into())
+        .map(|request| {
+            v1::RegionCall { op: 1, from: 2, to: 3, level: None, request: Some(request) }.encode_to_vec().into()
+        })
         .into()
 }
 

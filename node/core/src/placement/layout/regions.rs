@@ -17,7 +17,7 @@ use crate::base::buckets::BUCKETS_MAX;
 use crate::base::id::{ClusterId, RegionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::regions::{Declaration, REGIONS_MAX, RegionError, SHARERS_MAX};
-pub use joining::{GreetedBucket, Greeting};
+pub use joining::{GreetedBucket, Greeting, SyncReasons};
 
 /// How many regions that were given up a layout remembers.
 const GONE_MAX: usize = 256;
@@ -89,6 +89,12 @@ impl Regions {
         stages.filter(|(_, stage)| **stage == Stage::Linked).filter_map(|(name, _)| self.others.get(name)?.identity)
     }
 
+    /// The names of the regions that have the states of `bucket`, or may get them at any moment.
+    pub(crate) fn accepted_by(&self, bucket: &[u8]) -> impl Iterator<Item = &String> + use<'_> {
+        let stages = self.sharing(bucket).into_iter().flat_map(|sharing| &sharing.stages);
+        stages.filter(|(_, stage)| **stage >= Stage::Accepted).map(|(name, _)| name)
+    }
+
     /// The buckets that are exchanged with the region `name`.
     pub fn buckets_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a String> {
         let linked = self.buckets.iter().filter(move |(_, sharing)| sharing.stages.get(name) == Some(&Stage::Linked));
@@ -114,9 +120,14 @@ impl Regions {
 
     /// The other clusters whose contexts are valid in `bucket`. Clients still hold those of a region that is lost.
     pub fn clusters_of(&self, bucket: &[u8]) -> impl Iterator<Item = ClusterId> + use<'_> {
-        let has_begun = self.sharing(bucket).is_some_and(|sharing| sharing.has_begun);
+        let has_begun = self.has_begun(bucket);
         let gone = self.gone.iter().rev().filter(move |_| has_begun).map(|(_, identity)| *identity);
         self.partners_of(bucket).chain(gone).map(|identity| identity.cluster)
+    }
+
+    /// Whether `bucket` has ever been exchanged.
+    pub(crate) fn has_begun(&self, bucket: &[u8]) -> bool {
+        self.sharing(bucket).is_some_and(|sharing| sharing.has_begun)
     }
 
     /// A hash of all regions that exchange `bucket`, with this one.

@@ -10,6 +10,9 @@ use crate::serve::admission::DiskAdmission;
 use crate::shared::Shared;
 use crate::shared::effect::{Blocker, ReapStatus};
 
+/// How many of them a greeting names.
+const NAMED_MAX: usize = 4;
+
 /// The members that block, and since when.
 pub(super) type Blockers = BTreeMap<Incarnation, (Blocker, Time)>;
 
@@ -22,6 +25,12 @@ impl Reaping {
     /// Whether a member keeps this region from reaping.
     pub(crate) fn is_blocked(&self) -> bool {
         !self.blockers.is_empty()
+    }
+
+    /// The names of the first few such members, for other regions.
+    pub(crate) fn blocker_names(&self, shared: &Shared) -> Vec<String> {
+        let members = self.blockers.keys().filter_map(|member| shared.layout.as_ref()?.member(*member));
+        members.take(NAMED_MAX).map(|member| member.name.clone()).collect()
     }
 
     pub(super) fn look_for_blockers(&mut self, shared: &Shared) {
@@ -48,8 +57,9 @@ impl Reaping {
     pub(crate) fn status(&self, shared: &Shared) -> ReapStatus {
         let blockers = self.blockers.iter().filter(|_| shared.not_ready().is_none());
         ReapStatus {
-            keys_waiting: self.backlog.count() as u64,
-            has_more: self.backlog.has_missed() || !self.deferred.is_empty(),
+            keys_waiting: (self.backlog.count() + self.deferred.count()) as u64,
+            has_more: self.backlog.has_missed() || self.deferred.has_more(),
+            regions: self.deferred.blockers(shared),
             blocked_by: blockers.map(|(member, (why, since))| (*member, *why, since.until(shared.now()))).collect(),
             keys_removed: self.keys_removed,
             writers_dropped: self.writers_dropped,

@@ -124,7 +124,7 @@ impl Scan {
                 if is_marked
                     && !entry.is_damaged
                     && !backlog.has(entry.id.position)
-                    && !deferred.defer(shared, entry.id)
+                    && !deferred.defer_unread(shared, entry.id)
                 {
                     ids.push(entry.id);
                     cost += READ_COST.max(entry.bytes as usize / BYTES_PER_COST);

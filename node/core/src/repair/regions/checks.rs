@@ -106,6 +106,13 @@ impl Partner {
         }
     }
 
+    /// No answer to an open question counts.
+    pub(super) fn fail_checks(&mut self, store: &dyn Store, shared: &Shared) {
+        while let Some(op) = self.checks.open.keys().next().copied() {
+            self.on_checked(store, shared, op, &[]);
+        }
+    }
+
     /// After a cut, the sender's own link may return a little later than this one.
     fn may_take_over(&self, shared: &Shared, pending: Pending) -> bool {
         let is_steady = shared

@@ -2,7 +2,7 @@
 //! time, and all keys beyond it count as pending. So a new region fills itself, and no cut loses a change.
 //!
 //! Invariant: the cursor is committed with the pending keys that it has passed.
-//! Not here: when one begins (`partner`).
+//! Not here: when one begins (`partner`, `refill`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +50,7 @@ struct FullSync {
     since: Option<Time>,
     /// Since when keys before the cursor are pending. Another pass then follows.
     again_since: Option<Time>,
-    /// Whether it is the first one for a bucket.
+    /// Whether it is the first one for a bucket, or the first after a loss.
     is_first: bool,
 }
 

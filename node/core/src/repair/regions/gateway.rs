@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::Post;
+use super::{Post, levels};
 use crate::base::id::{Incarnation, Key, RegionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::Store;
@@ -66,6 +66,7 @@ pub(super) struct Gateway {
 struct Call {
     asker: Asker,
     region: RegionId,
+    level: u32,
     token: FencingToken,
     outcomes: Vec<Delivery>,
     /// How many of them are not decided.
@@ -100,7 +101,7 @@ impl Gateway {
         &mut self,
         shared: &mut Shared,
         asker: Asker,
-        (region, token): (RegionId, FencingToken),
+        (region, level, token): (RegionId, u32, FencingToken),
         states: Vec<(Key, Bytes)>,
         note: Option<Note>,
     ) {
@@ -112,8 +113,10 @@ impl Gateway {
         let call = shared.outbox.new_op(Owner::Region).number;
         // A busy map is paused meanwhile, so it must not wait behind a backlog.
         let is_urgent = note.is_some();
-        self.calls
-            .insert(call, Call { asker, region, token, outcomes, open: states.len(), problem: String::new(), note });
+        self.calls.insert(
+            call,
+            Call { asker, region, level, token, outcomes, open: states.len(), problem: String::new(), note },
+        );
         for (index, (key, state)) in (0..).zip(states) {
             self.queued_bytes += state.len();
             let queued = Queued { call, index, key, state };
@@ -154,6 +157,8 @@ impl Gateway {
                 call.decide(index, Delivery::Missing, "the node that answers is not ready".to_owned());
             } else if !shared.is_shared_with(&key, call.region) {
                 call.decide(index, Delivery::Missing, "it has not linked the bucket yet".to_owned());
+            } else if shared.is_too_old_for(call.level, &key.bucket_name()) {
+                call.decide(index, Delivery::Missing, levels::TOO_OLD.to_owned());
             } else if !is_ours || reaping.refuses_token(shared, &key, call.token.mark) {
                 call.decide(index, Delivery::StaleToken, String::new());
             } else {

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use super::partner::Partner;
-use super::redial;
+use super::{levels, redial, refill};
 use crate::base::config::REPLICAS_MAX;
 use crate::base::id::RegionId;
 use crate::base::time::Time;
@@ -17,6 +17,7 @@ use crate::repair::hints::Hints;
 use crate::repair::reap::Reaping;
 use crate::shared::Shared;
 use crate::shared::effect::RegionStatus;
+use crate::shared::learned::RegionFacts;
 use crate::shared::links::Link;
 use crate::shared::message::{FencingToken, Progress, RegionAnswer, RegionRequest};
 use crate::shared::outbox::Release;
@@ -41,6 +42,8 @@ struct Greeter {
     greet_at: Time,
     /// The greeting with the last report, if it has no answer, and when it was sent.
     unanswered: Option<(u64, Time)>,
+    /// When the last such greeting that has an answer was sent.
+    answered: Option<Time>,
     /// When a call of that region has last arrived.
     called_at: Option<Time>,
     /// What the nodes of that region have reported, by their names, and when.
@@ -117,11 +120,22 @@ impl Greetings {
     ) -> bool {
         note_answer(shared, name, op);
         let (now, objection) = (shared.now(), objection(shared, name, &greeting));
+        if objection.is_none()
+            && shared.regions().is_some_and(|regions| regions.name_of(greeting.identity.id).is_some())
+        {
+            shared
+                .learned
+                .hear_region(greeting.identity.id, RegionFacts { level: greeting.level, syncs: greeting.syncs });
+            shared.learned.hear_predecessors(&greeting.predecessors);
+        }
+        let asked = self.of.get(name).and_then(|greeter| greeter.unanswered).zip(greeting.wall_ms);
+        let clock_offset_ms = asked.map(|((_, sent_at), wall_ms)| shared.clock_offset_ms(sent_at, wall_ms));
         let (Some(greeter), Some(link)) = (self.of.get_mut(name), shared.links.of.get_mut(name)) else { return false };
         if let Some((_, sent_at)) =
             greeter.unanswered.take_if(|(oldest, _)| *oldest <= op).filter(|(oldest, _)| *oldest == op)
         {
-            link.round_trip_ms = sent_at.until(now);
+            (link.round_trip_ms, link.clock_offset_ms) = (sent_at.until(now), clock_offset_ms);
+            greeter.answered = objection.is_none().then_some(sent_at);
         }
         if link.greeting.is_none() {
             link.steady_since = now;
@@ -171,6 +185,11 @@ impl Greetings {
             has_given_up: regions.gone.iter().any(|(_, identity)| identity.id == from),
             is_current: !reaping.is_blocked() && shared.links.of.get(caller).is_some_and(|link| !link.is_behind),
             buckets: regions.greeted_buckets(caller),
+            level: shared.members_level(),
+            wall_ms: Some(shared.wall_ms()),
+            syncs: refill::reasons_for(shared, from),
+            predecessors: regions.gone.iter().map(|(_, it)| it.cluster).chain(shared.learned.predecessors()).collect(),
+            reap_blockers: reaping.blocker_names(shared),
         }))
     }
 
@@ -184,7 +203,9 @@ impl Greetings {
         let live = shared.links.of.iter().filter(|(_, link)| shared.is_live(link));
         let greetings = live.filter_map(|(name, link)| Some((name.as_str(), link.greeting.as_deref()?)));
         // The layout may have changed since a greeting came.
-        let greetings = greetings.filter(|(name, greeting)| objection(shared, name, greeting).is_none()).collect();
+        let greetings = greetings.filter(|(name, greeting)| objection(shared, name, greeting).is_none());
+        let linkable: Vec<_> = greetings.map(|(name, greeting)| (name, levels::linkable(shared, greeting))).collect();
+        let greetings = linkable.iter().map(|(name, greeting)| (*name, greeting)).collect();
         let joined = Some(layout.regions.joined(&greetings))
             .filter(|joined| *joined != layout.regions && shared.hold.is_none())?;
         let turn = layout.members.iter().take_while(|member| member.incarnation != shared.me()).count().min(TURNS_MAX);
@@ -203,15 +224,16 @@ impl Greetings {
         let one = |(name, region): (&String, &Region)| {
             let (link, now) = (shared.links.of.get(name)?, shared.now());
             let partner = partners.values().find(|partner| partner.name == *name);
-            let reports = self.of.get(name)?.reports.values().map(|(progress, at)| (progress.clone(), at.until(now)));
-            let called_ms = self.of.get(name)?.called_at.map(|at| at.until(now));
+            let Greeter { reports, called_at, answered, .. } = self.of.get(name)?;
+            let reports = reports.values().map(|(it, at)| (refill::with_unheard_loss(shared, it), at.until(now)));
+            let called_ms = called_at.map(|at| at.until(now));
             Some(RegionStatus {
                 name: name.clone(),
                 address: region.address.clone(),
                 cluster: region.identity.map(|identity| identity.cluster),
                 is_linked: partner.is_some(),
                 is_reachable: shared.is_live(link),
-                is_refused: link.objection.is_some(),
+                is_refused: link.objection.is_some() || (shared.is_live(link) && levels::is_refused(shared, name)),
                 problem: problem(shared, name, link, partner).unwrap_or_default(),
                 silent_ms: link.answered_at.until(now),
                 round_trip_ms: link.round_trip_ms,
@@ -221,6 +243,10 @@ impl Greetings {
                 state_bytes_sent: partner.map_or(0, |partner| partner.calls.state_bytes_sent),
                 hashes_sent: partner.map_or(0, |partner| partner.calls.hashes_sent),
                 clock_ms: now.0,
+                level: shared.region_level(name),
+                clock_offset_ms: link.clock_offset_ms.filter(|_| shared.is_live(link)),
+                losses_known_ms: refill::may_refill(shared, name)
+                    .then(|| answered.map_or(u64::MAX, |at| at.until(now))),
                 is_crossing: partner.is_some_and(|partner| partner.calls.is_crossing(shared)),
                 called_ms: called_ms.filter(|age_ms| *age_ms < shared.region_timeout_ms()),
             })
@@ -286,7 +312,7 @@ fn problem(shared: &Shared, name: &str, link: &Link, partner: Option<&Partner>) 
     if link.token.is_none() && reached + 1 < shared.majority_of_members() {
         return Some(format!("nothing is sent to {name} without a majority of this region's nodes; bring them back"));
     }
-    shared.regions()?.obstacle(name, greeting).or_else(|| {
+    levels::problem(shared, name).or_else(|| shared.regions()?.obstacle(name, greeting)).or_else(|| {
         partner?.calls.problem(shared.now()).map(|why| format!("{name} has not taken some keys: {why:.400}"))
     })
 }

@@ -22,7 +22,7 @@ use crate::placement::layout::Layout;
 use crate::repair::healing::partition_at;
 use crate::serve::replica::Cause;
 use crate::shared::Shared;
-use crate::shared::message::Progress;
+use crate::shared::message::{Progress, SyncReasons};
 pub(super) use upkeep::Upkeep;
 
 /// One linked region.
@@ -36,6 +36,8 @@ pub(super) struct Partner {
     /// How many keys of one class may be pending.
     pub(super) keys_max: usize,
     pub(super) syncs: FullSyncs,
+    /// The reasons for which they were last begun.
+    pub(super) reasons: SyncReasons,
     /// The partition at which full syncs go on.
     pub(super) sync_turn: PartitionId,
     /// Whether the log takes what a full sync writes.
@@ -78,6 +80,7 @@ pub(super) fn follow_layout(
             keys_max,
             confirmed: Recent::new(shared.mixed(id.0)),
             written_at: clock(shared),
+            reasons: shared.learned.region(id).syncs,
             ..Partner::default()
         });
         partners
@@ -205,6 +208,7 @@ impl Partner {
             lag_ms,
             oldest_ms,
             is_relaying: oldest_ms < age_ms(Some(self.written_at)),
+            syncs: Some(self.reasons),
             ..Progress::default()
         }
     }

@@ -33,6 +33,8 @@ const GATHER_SHARE: u64 = 50;
 const REFUSED_KEYS: usize = 32;
 /// The wait of a key that is refused again and again doubles so often.
 const DOUBLINGS_MAX: u8 = 5;
+/// So many intervals does a key rest for whose bucket the region is too old.
+const TOO_OLD_RESTS: u8 = 7;
 
 /// The calls to one region that carry keys.
 #[derive(Debug, Default)]
@@ -197,6 +199,11 @@ impl Partner {
                 self.backlog.end(id);
                 continue;
             };
+            if shared.is_too_old_for(shared.region_level(&self.name), &key.bucket_name()) {
+                self.backlog.change(id, |pending| pending.rests = TOO_OLD_RESTS);
+                self.postpone(shared, id);
+                continue;
+            }
             let Stored { hash, state, .. } = Stored::read(&place, record)?;
             bytes += (key.bucket().len() + key.key().len() + state.len()) as u64;
             keys.push((id, item_hash(&place, hash)));

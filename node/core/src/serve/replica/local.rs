@@ -10,6 +10,7 @@ use crate::base::store::{Entry, Found, RecordId, Space, Store, StoreError};
 use crate::data::applied::{self, AppliedPut, Covered};
 use crate::data::causality::{Actor, Context, Payload, State};
 use crate::data::minting::Minting;
+use crate::data::needs::feature_needed;
 use crate::data::record::{Encoded, Record, Stored};
 use crate::data::tree::item_hash;
 use crate::data::winner::winner;
@@ -121,6 +122,9 @@ impl<'a> Replica<'a> {
         let (place, state, hash, cause, store) = (&storage_key, &record.state, encoded.hash, self.cause, &*self.store);
         let written = Written { key, place, partition, state, old_hash, hash, cause, store };
         self.observers.iter_mut().for_each(|observer| observer.on_write(self.shared, &written));
+        if let Some(feature) = feature_needed(key, state) {
+            self.shared.learned.need(&key.bucket_name(), feature.level());
+        }
         self.admission.wrote(key, encoded.record.len());
         self.quotas.count(self.store, self.shared, key, -1);
         if record.state.is_empty() {

@@ -140,10 +140,40 @@ pub struct ReapStatus {
     pub has_more: bool,
     /// The members that block, each with the milliseconds for which this boot has seen that.
     pub blocked_by: Vec<(Incarnation, Blocker, u64)>,
+    /// The regions that block the keys of their buckets.
+    pub regions: Vec<RegionBlocker>,
     /// The records that this boot has removed.
     pub keys_removed: u64,
     /// The dead writers that it has dropped from keys that live.
     pub writers_dropped: u64,
+}
+
+/// A region that cannot agree to reap now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RegionBlocker {
+    /// Its name.
+    pub name: String,
+    /// Whether it answers.
+    pub is_reachable: bool,
+    /// Some of its members that block there. If it answers and names none, it is catching up or does not say.
+    pub members: Vec<String>,
+    /// The keys that are due, and wait for it.
+    pub keys: u64,
+    /// For how long this boot has seen that.
+    pub for_ms: u64,
+}
+
+/// What a node knows of the releases and clocks of the members.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SurveyStatus {
+    /// Their lowest protocol level; 0 if it is not known.
+    pub level: u32,
+    /// The level below which a node would destroy data of this cluster; 0 if there is none.
+    pub level_needed: u32,
+    /// The names of the members that are refused for that reason.
+    pub refused: Vec<String>,
+    /// How far the clock of each reachable member is at least ahead, or behind if negative.
+    pub clock_offsets_ms: Vec<(String, i64)>,
 }
 
 /// A record that a node cannot read.

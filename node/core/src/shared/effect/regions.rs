@@ -59,6 +59,12 @@ pub struct RegionStatus {
     pub is_crossing: bool,
     /// The time since it last sent a call or a part of one, if that was lately.
     pub called_ms: Option<u64>,
+    /// The lowest protocol level of its members; 0 if it is not known.
+    pub level: u32,
+    /// How far its clock is at least ahead, or behind if negative.
+    pub clock_offset_ms: Option<i64>,
+    /// This node knows of the losses that it had so long ago. `None` if its release reports none.
+    pub losses_known_ms: Option<u64>,
 }
 
 /// Asks to be answered when other regions have a write.

@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 use super::Candidate;
 use crate::base::id::{Key, Mark, RegionId};
-use crate::placement::layout::Greeting;
+use crate::placement::layout::{Greeting, SyncReasons};
 
 /// What a node asks of another region. Each call gets one reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub struct RegionCall {
     pub from: RegionId,
     /// The region that it has accepted under the address; 0 if none.
     pub to: RegionId,
+    /// The level of the caller's region; 0 if the caller does not know it.
+    pub level: u32,
     /// What it asks.
     pub request: RegionRequest,
 }
@@ -121,7 +123,7 @@ pub struct Progress {
     pub keys_pending: u64,
     /// The partitions whose full sync is not over.
     pub partitions_syncing: u32,
-    /// Whether the first full sync of a bucket is not over.
+    /// Whether the first full sync of a bucket, or the one after a loss, is not over.
     pub is_filling: bool,
     /// The age of the oldest pending key that it sends itself.
     pub lag_ms: u64,
@@ -133,6 +135,8 @@ pub struct Progress {
     pub is_linking: bool,
     /// Whether all that clients have written to it has arrived, so that its pending keys come from elsewhere.
     pub is_relaying: bool,
+    /// The reasons for which it has begun full syncs, unless its release knows none.
+    pub syncs: Option<SyncReasons>,
 }
 
 /// All members of a region hold no older state of a key than this one, and have ended their per-actor counts in it.

@@ -1,8 +1,10 @@
 //! Scripts for the rules between regions that random runs seldom need. Each ends like a random run, and is judged alike.
 
 mod busy;
+pub(in crate::run) mod levels;
 pub(in crate::run) mod local;
 pub(in crate::run) mod parted;
+pub(in crate::run) mod refills;
 
 use driftkv_core::causality::State;
 use driftkv_core::effect::{AdminRequest, Failure, Put, RegionWait, Write};

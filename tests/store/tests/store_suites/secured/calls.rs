@@ -153,6 +153,7 @@ fn admin_rows(bootstrap: v1::BootstrapRequest) -> Vec<Row> {
         admin("ApplyFaults", Code::Ok, v1::ApplyFaultsRequest { experiment, left_ms: 0 }.encode_to_vec()),
         // A leaderless node that serves has reasons of its own to refuse these.
         admin("Lead", Code::FailedPrecondition, v1::LeadRequest { expected_version: 1 }.encode_to_vec()),
+        admin("SyncRegion", Code::FailedPrecondition, Vec::new()),
         admin("StartAnew", Code::FailedPrecondition, v1::StartAnewRequest { incarnation: 1 }.encode_to_vec()),
         admin("Restore", Code::FailedPrecondition, restore.encode_to_vec()),
     ]);

@@ -344,6 +344,7 @@ impl Site {
             "Buckets",
             "Damage",
             "GiveUp",
+            "SyncRegion",
             "ApplyFaults",
         ] {
             assert!(has(&["user=\"(admin)\"", &format!("call={call:?} outcome=\"allowed\"")]), "{call}");

@@ -8,7 +8,7 @@
 //!    left joined to one and refused by another.
 //! 4. The others link it when they see that. Until then it costs them nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Identity, Regions, Sharing, Stage};
 use crate::base::config::Limits;
@@ -34,6 +34,25 @@ pub struct Greeting {
     pub is_current: bool,
     /// The buckets that it declares with the caller's name.
     pub buckets: BTreeMap<String, GreetedBucket>,
+    /// The lowest protocol level of its members; 0 if the node that answers does not know it.
+    pub level: u32,
+    /// The wall clock of that node, unless its release does not say.
+    pub wall_ms: Option<u64>,
+    /// Why it wants all shared keys offered again.
+    pub syncs: SyncReasons,
+    /// The clusters that it or its partners have given up. Clients may still hold their contexts.
+    pub predecessors: BTreeSet<ClusterId>,
+    /// The names of some members that keep it from reaping.
+    pub reap_blockers: Vec<String>,
+}
+
+/// Both numbers only grow. A node that learns of a greater one begins full syncs to that region.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SyncReasons {
+    /// The last version of that region's layout that has declared a member lost.
+    pub lost_version: u64,
+    /// When either of the two regions has last asked for a full sync, in milliseconds since 1970.
+    pub asked_ms: u64,
 }
 
 /// What a region says about one bucket.

@@ -27,6 +27,11 @@ fn greeting(of: &Regions, to: &Regions) -> Greeting {
         reap_after_ms: 0,
         has_given_up: of.gone.iter().any(|(_, identity)| identity.id == to.id),
         is_current: true,
+        level: 0,
+        wall_ms: None,
+        syncs: SyncReasons::default(),
+        predecessors: [].into(),
+        reap_blockers: Vec::new(),
         buckets: of.greeted_buckets(&to.name),
     }
 }

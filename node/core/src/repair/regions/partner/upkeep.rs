@@ -1,7 +1,7 @@
 //! Keeps the backlogs on disk in order, and makes up for what disks have lost.
 //!
 //! - It reads them at a start, and deletes the keys that have ended and those of regions that were given up.
-//! - A damaged entry of a backlog begins full syncs. So does the end of each week, which finds what lost disks have taken.
+//! - A damaged entry of a backlog begins full syncs. So does the end of each week, which finds losses that nobody knows of.
 //! - A record without a good copy in this region is asked for in the others.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,7 @@ use crate::base::time::Time;
 use crate::repair::healing::{Healing, partition_at};
 use crate::repair::regions::backlog::{self, Class, Form, Pending, clock, from_wall_ms};
 use crate::repair::regions::full_sync::{PREFIX, PREFIX_END, region_at};
+use crate::repair::regions::refill;
 use crate::serve::admission::DiskAdmission;
 use crate::shared::Shared;
 use crate::shared::message::RegionRequest;
@@ -48,6 +49,8 @@ pub(in crate::repair::regions) struct Upkeep {
     verified_ms: Option<u64>,
     /// The damaged records that were replaced by less than they may have held, and how often each was asked for.
     wanted: BTreeMap<RecordId, u32>,
+    /// Whether the open batch has given up such a record.
+    has_new_wants: bool,
     /// The lost record with which the next question begins, so that those which never heal keep no others waiting.
     lost_cursor: RecordId,
 }
@@ -102,6 +105,23 @@ impl Upkeep {
     pub(in crate::repair::regions) fn want(&mut self, id: RecordId) {
         if self.wanted.len() < WANTED_MAX {
             self.wanted.insert(id, 0);
+        }
+        self.has_new_wants = true;
+    }
+
+    /// Those records are only in memory. So a full sync fetches them if they are too many, or if a region is away.
+    pub(in crate::repair::regions) fn secure_wants(
+        &mut self,
+        partners: &BTreeMap<RegionId, Partner>,
+        shared: &mut Shared,
+    ) {
+        if !std::mem::take(&mut self.has_new_wants) || planted(Bug::WantsEndWithBoot) {
+            return;
+        }
+        for region in partners.keys().copied() {
+            if self.wanted.len() >= WANTED_MAX || shared.live_link(region).is_none() {
+                refill::ask(shared, region);
+            }
         }
     }
 

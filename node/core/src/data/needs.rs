@@ -1,0 +1,13 @@
+//! Which stored states an earlier release would destroy. The first such state keeps older members out of the cluster,
+//! and older regions out of its bucket (`shared/features`).
+//!
+//! Invariant: what the requests of the last release write needs nothing, so an upgrade alone leaves the way back open.
+
+use crate::base::feature::Feature;
+use crate::base::id::Key;
+use crate::data::causality::State;
+
+/// The newest feature that a node must have to hold this state. Every write of a record asks this.
+pub(crate) fn feature_needed(_: &Key, _: &State) -> Option<Feature> {
+    None
+}

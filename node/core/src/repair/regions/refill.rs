@@ -1,0 +1,83 @@
+//! Offers all shared keys to a region again when its old confirmations no longer count. That is so when it has declared
+//! a member lost, and when either side asks for it.
+//!
+//! Each greeting repeats these reasons as numbers that only grow, and surveys take them to all members. So no
+//! restart and no cut loses one. A layout does not say whether a lost member had the last copy of anything, so every
+//! loss counts. If nothing is missing, only hashes cross.
+//!
+//! Invariant: a node begins its full syncs in the commit in which it learns of their reason.
+
+use super::backlog::clock;
+use super::partner::Partner;
+use crate::base::feature::Feature;
+use crate::base::id::RegionId;
+use crate::base::planted::{Bug, planted};
+use crate::base::recent::Recent;
+use crate::base::store::Store;
+use crate::placement::layout::Layout;
+use crate::shared::Shared;
+use crate::shared::effect::AdminReply;
+use crate::shared::learned::RegionFacts;
+use crate::shared::message::{Progress, SyncReasons};
+
+/// An operator wants full syncs with the region `name`.
+pub(crate) fn on_request(shared: &mut Shared, name: &str) -> AdminReply {
+    if let Some(why) = shared.not_ready() {
+        return AdminReply::Refused(format!("this node cannot begin a full sync: {why}"));
+    }
+    if let Some(old) = shared.member_without(Feature::Refills) {
+        return AdminReply::Refused(format!(
+            "{old} runs a release without full syncs on demand; upgrade all nodes first"
+        ));
+    }
+    let Some((_, region)) = shared.regions().and_then(|regions| regions.partners().find(|(it, _)| *it == name)) else {
+        return AdminReply::Refused(format!("no bucket is linked with {name:.32}; `driftkv region status` says why"));
+    };
+    ask(shared, region);
+    AdminReply::Syncing { is_mutual: may_refill(shared, name) }
+}
+
+/// Has all nodes of both regions begin full syncs.
+pub(super) fn ask(shared: &mut Shared, region: RegionId) {
+    let asked_ms = shared.wall_ms().max(shared.learned.region(region).syncs.asked_ms.saturating_add(1));
+    shared.learned.hear_region(region, RegionFacts { level: 0, syncs: SyncReasons { lost_version: 0, asked_ms } });
+}
+
+/// Whether the region `name` is not known to be too old to take part.
+pub(super) fn may_refill(shared: &Shared, name: &str) -> bool {
+    !(1..Feature::Refills.level()).contains(&shared.region_level(name))
+}
+
+/// What a greeting to `region` says.
+pub(super) fn reasons_for(shared: &Shared, region: RegionId) -> SyncReasons {
+    let asked_ms = if planted(Bug::SyncOnDemandIsOneWay) { 0 } else { shared.learned.region(region).syncs.asked_ms };
+    SyncReasons { lost_version: if planted(Bug::LossNotReported) { 0 } else { lost_version(shared) }, asked_ms }
+}
+
+/// The report of another region's node, which is filling this one even if it has yet to hear of the last loss.
+pub(super) fn with_unheard_loss(shared: &Shared, report: &Progress) -> Progress {
+    let is_unheard = report.syncs.is_some_and(|syncs| syncs.lost_version < lost_version(shared));
+    Progress { is_filling: report.is_filling || is_unheard, ..report.clone() }
+}
+
+fn lost_version(shared: &Shared) -> u64 {
+    shared.layout.as_ref().map_or(0, Layout::lost_version)
+}
+
+impl Partner {
+    /// Begins the full syncs for the reasons that this batch has learned.
+    pub(super) fn refill(&mut self, store: &dyn Store, shared: &Shared) {
+        let before = std::mem::replace(&mut self.reasons, shared.learned.region(self.id).syncs);
+        if before == self.reasons {
+            return;
+        }
+        // The answers that are on their way may be from before the loss too.
+        self.confirmed = Recent::new(shared.mixed(self.id.0));
+        self.fail_calls();
+        self.fail_checks(store, shared);
+        for partition in shared.ring.iter().flat_map(|ring| ring.owned_by(shared.me())) {
+            self.syncs.begin(*partition, 0, clock(shared), before.lost_version < self.reasons.lost_version);
+        }
+        self.syncs.resume(shared.now());
+    }
+}

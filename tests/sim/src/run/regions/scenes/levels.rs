@@ -1,0 +1,90 @@
+//! Scripts for what members and regions know of each other's releases, clocks and reaping.
+
+use driftkv_core::feature::{Feature, LEVEL};
+use driftkv_core::layout::Order;
+use driftkv_core::message::Message;
+
+use super::{ONE, THREE, plain};
+use crate::invariants::Invariant;
+use crate::run::scenes::scenes;
+use crate::run::stage::Stage;
+use crate::world::member;
+use crate::world::network::Cut;
+
+const OLD: u32 = Feature::Regions.level();
+
+scenes! {
+    a_region_has_the_level_of_its_oldest_member: Regions(THREE, ONE),
+    nodes_restart_while_the_others_are_away: Regions(THREE, ONE),
+    a_member_joins_while_another_and_a_region_are_away: Regions((4, 3), ONE),
+    a_wrong_clock_is_reported_and_a_slow_link_is_not: Regions(THREE, ONE),
+    a_deleted_key_waits_for_a_member_of_another_region: Regions(THREE, ONE),
+}
+
+/// The levels of its own region and of the other one, as a node knows them.
+fn levels(stage: &Stage, node: usize) -> [u32; 2] {
+    let status = stage.world.status(node);
+    [status.survey.level, status.regions.first().map_or(0, |region| region.level)]
+}
+
+fn a_region_has_the_level_of_its_oldest_member(stage: &mut Stage) {
+    stage.world.wan.blind.insert(2);
+    for level in [OLD, LEVEL] {
+        stage.world.restart_at_level(2, level);
+        stage.wait_until("the other region hears the level", |stage| levels(stage, 3) == [LEVEL, level]);
+    }
+}
+
+fn nodes_restart_while_the_others_are_away(stage: &mut Stage) {
+    (0..4).for_each(|node| stage.world.crash(node));
+    (0..2).for_each(|node| stage.world.start(node));
+    stage.wait_until("the node serves", |stage| stage.world.is_serving(0));
+    stage.expect(Invariant::RegionsConverge, levels(stage, 0) == [LEVEL; 2], "the levels are still known");
+}
+
+fn a_member_joins_while_another_and_a_region_are_away(stage: &mut Stage) {
+    (3..5).for_each(|node| stage.world.crash(node));
+    let newcomer = stage.world.add_machine();
+    let order = Order { newcomers: vec![member(newcomer)], ..Order::default() };
+    stage.order(0, |world| (!world.members_of(0).contains(&newcomer)).then(|| order.clone()));
+    stage.wait_until("it learns the levels from the others", |stage| levels(stage, newcomer) == [LEVEL; 2]);
+}
+
+fn a_wrong_clock_is_reported_and_a_slow_link_is_not(stage: &mut Stage) {
+    let offsets = |stage: &Stage| {
+        let status = stage.world.status(0);
+        let all = status.survey.clock_offsets_ms.iter().map(|(_, ms)| *ms).chain(status.regions[0].clock_offset_ms);
+        all.map(|ms| (ms + 500).div_euclid(1_000)).collect::<Vec<_>>()
+    };
+    stage.world.lag(0, 2_000, |message| matches!(message, Message::Survey(_)));
+    stage.wait(8_000);
+    stage.expect(Invariant::RegionsConverge, offsets(stage) == [0; 3], "equal clocks do not differ");
+    stage.world.heal();
+    [(0, 3_000), (1, 3_000), (3, 9_000)].into_iter().for_each(|(node, ms)| stage.world.jump_clock(node, ms));
+    stage.wait_until("the differences show, in seconds", |stage| offsets(stage) == [0, -3, 6]);
+}
+
+/// The key counts once, also after a restart, and no longer when it lives again.
+fn a_deleted_key_waits_for_a_member_of_another_region(stage: &mut Stage) {
+    let waits = |keys: u64, members: &[String]| {
+        let members = members.to_vec();
+        move |stage: &Stage| {
+            let reaping = stage.world.status(3).reaping;
+            reaping.keys_waiting == keys && reaping.regions.iter().any(|it| it.keys == keys && it.members == members)
+        }
+    };
+    let absent = [member(2).name];
+    stage.world.crash(2);
+    for _ in 0..2 {
+        stage.put_shared(3, &plain());
+        stage.wait_until("no key waits", waits(0, &absent));
+        stage.delete_shared(3, &plain());
+        stage.wait_until("the key waits for the member", waits(1, &absent));
+    }
+    stage.world.cut_regions(0, 1, Cut::Broken);
+    stage.world.restart(3);
+    stage.wait_until("the key waits for the region", waits(1, &[]));
+    stage.rest();
+    let reaping = stage.world.status(3).reaping;
+    stage.expect(Invariant::RegionsConverge, reaping.keys_waiting == 0 && reaping.regions.is_empty(), "nothing waits");
+}

@@ -1,0 +1,90 @@
+//! Scripts in which a region loses what it has confirmed, and gets it back without the weekly full sync.
+
+use driftkv_core::effect::AdminRequest;
+use driftkv_core::store::Flaw;
+
+use super::{ONE, THREE, plain};
+use crate::run::losses;
+use crate::run::scenes::scenes;
+use crate::run::stage::Stage;
+use crate::world::network::Cut;
+
+scenes! {
+    the_only_copy_in_a_region_is_lost: Regions((3, 1), THREE),
+    the_only_copy_is_lost_in_a_cut_and_all_nodes_restart: Regions((3, 1), THREE),
+    the_sender_of_a_refill_cannot_reach_the_region: Regions((3, 1), THREE),
+    a_full_sync_is_asked_for_in_a_cut: Regions(THREE, ONE),
+    a_damaged_key_is_given_up_in_a_cut: Regions(ONE, ONE),
+}
+
+/// Has `node` write the key, and waits until all have it.
+fn deliver(stage: &mut Stage, node: usize) {
+    stage.put_shared(node, &plain());
+    stage.rest();
+}
+
+fn lose_the_copy(stage: &mut Stage) {
+    let owner = stage.world.owners(0, &plain())[0];
+    let order = losses::destroy(&mut stage.world, [owner], true);
+    stage.order(0, |world| world.members_of(0).contains(&owner).then(|| order.clone()));
+    stage.wait_until("the heir has its partitions", |stage| stage.world.unmoved().is_none());
+}
+
+fn is_back(Stage { world, .. }: &Stage) -> bool {
+    !world.state(world.owners(0, &plain())[0], &plain()).is_empty()
+}
+
+fn restart_all_and_end_the_cut(stage: &mut Stage) {
+    stage.wait(100);
+    stage.world.members().into_iter().for_each(|node| stage.world.crash(node));
+    stage.world.recover();
+}
+
+fn the_only_copy_in_a_region_is_lost(stage: &mut Stage) {
+    deliver(stage, 3);
+    lose_the_copy(stage);
+    stage.wait_until("the key comes back", is_back);
+}
+
+fn the_only_copy_is_lost_in_a_cut_and_all_nodes_restart(stage: &mut Stage) {
+    deliver(stage, 3);
+    stage.world.cut_regions(0, 1, Cut::Broken);
+    lose_the_copy(stage);
+    restart_all_and_end_the_cut(stage);
+    stage.wait_until("the key comes back", is_back);
+}
+
+/// It hears of the loss only from its own region, and must not tell the other owners that the key was delivered.
+fn the_sender_of_a_refill_cannot_reach_the_region(stage: &mut Stage) {
+    deliver(stage, 3);
+    let sender = stage.world.owners(1, &plain())[0];
+    stage.world.wan.blind.insert(sender);
+    stage.world.break_streams(|_, _| false);
+    lose_the_copy(stage);
+    stage.wait_until("the key comes back", is_back);
+}
+
+/// The node that is asked does not send the key, and nobody has told the other region.
+fn a_full_sync_is_asked_for_in_a_cut(stage: &mut Stage) {
+    deliver(stage, 3);
+    stage.world.cut_regions(0, 1, Cut::Broken);
+    let owners = stage.world.owners(0, &plain());
+    stage.world.operate(owners[2], AdminRequest::SyncRegion("b".to_owned()));
+    restart_all_and_end_the_cut(stage);
+    stage.wait_until("both regions offer the key", |Stage { world, .. }| {
+        [owners[0], 3].iter().all(|node| world.status(*node).regions[0].hashes_sent > 0)
+    });
+}
+
+fn a_damaged_key_is_given_up_in_a_cut(stage: &mut Stage) {
+    deliver(stage, 1);
+    stage.world.cut_regions(0, 1, Cut::Broken);
+    stage.wait_until("the cut is noticed", |stage| !stage.world.status(0).regions[0].is_reachable);
+    assert!(stage.world.damage_record(0, &plain(), Flaw::Value), "the record is on the disk");
+    stage.world.disk(0).scrub();
+    stage.wait_until("the key is lost", |stage| stage.world.status(0).keys_lost == 1);
+    stage.world.operate(0, AdminRequest::GiveUp(vec![(plain().position() >> 64) as u64]));
+    stage.wait_until("it is given up", |stage| !stage.world.is_damaged(0, &plain()));
+    restart_all_and_end_the_cut(stage);
+    stage.wait_until("the key comes back", is_back);
+}
