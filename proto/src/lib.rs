@@ -11,6 +11,8 @@
 #[cfg(feature = "grpc")]
 pub mod client;
 #[cfg(feature = "grpc")]
+pub mod dial;
+#[cfg(feature = "grpc")]
 pub mod error;
 #[cfg(feature = "faults")]
 pub mod faults;

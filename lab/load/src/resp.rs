@@ -74,9 +74,7 @@ pub struct Connection<S = TcpStream> {
 impl Connection {
     /// Connects, and sends nothing.
     pub async fn open(address: impl ToSocketAddrs) -> io::Result<Self> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        Ok(Self::over(stream))
+        Ok(Self::over(driftkv_proto::dial::tcp(address).await?))
     }
 }
 

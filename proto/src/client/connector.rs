@@ -11,6 +11,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use rand::seq::SliceRandom;
+use tokio::net::lookup_host;
 use tonic::codegen::{BoxFuture, Service};
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -21,7 +23,7 @@ use super::{Caller, Client, Credentials, Session};
 use crate::error::{KvError, from_status};
 use crate::security::tls::{Stream, Tls};
 use crate::v1::{ErrorCode, admin_client::AdminClient, kv_client::KvClient};
-use crate::{FRAME_BYTES_MAX, REPLY_BYTES_MAX};
+use crate::{FRAME_BYTES_MAX, REPLY_BYTES_MAX, dial};
 
 const WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -145,7 +147,10 @@ impl Connector {
     fn lazy_channel(&self, endpoint: &str) -> Result<Channel, KvError> {
         let endpoint = self.endpoint(endpoint)?.connect_timeout(self.connect_timeout.unwrap_or(CONNECT_TIMEOUT));
         Ok(match self.credentials.clone() {
-            Some(credentials) => endpoint.connect_with_connector_lazy(Dial(move || credentials.tls())),
+            Some(credentials) => {
+                endpoint.connect_with_connector_lazy(Dial { tls: move || Some(credentials.tls()), is_shuffled: false })
+            }
+            // The connector of tonic divides the timeout among the addresses of the name.
             None => endpoint.connect_lazy(),
         })
     }
@@ -157,11 +162,8 @@ impl Connector {
         endpoint: &str,
         tls: Option<Tls>,
     ) -> Result<Channel, Box<dyn Error + Send + Sync>> {
-        let endpoint = self.endpoint(endpoint)?;
-        Ok(match tls {
-            Some(tls) => endpoint.connect_with_connector(Dial(move || tls.clone())).await?,
-            None => endpoint.connect().await?,
-        })
+        let dial = Dial { tls: move || tls.clone(), is_shuffled: true };
+        Ok(self.endpoint(endpoint)?.connect_with_connector(dial).await?)
     }
 
     fn endpoint(&self, endpoint: &str) -> Result<Endpoint, KvError> {
@@ -184,9 +186,14 @@ impl Connector {
 }
 
 /// Opens each connection with the TLS of that moment. The TLS of tonic could not follow a new CA.
-struct Dial<F>(F);
+struct Dial<F> {
+    tls: F,
+    /// Whether the addresses of the name are tried in random order. Dialling again then gets past one that connects,
+    /// but does not work.
+    is_shuffled: bool,
+}
 
-impl<F: Fn() -> Tls> Service<Uri> for Dial<F> {
+impl<F: Fn() -> Option<Tls>> Service<Uri> for Dial<F> {
     type Response = TokioIo<Box<dyn Stream>>;
     type Error = io::Error;
     type Future = BoxFuture<Self::Response, io::Error>;
@@ -196,8 +203,15 @@ impl<F: Fn() -> Tls> Service<Uri> for Dial<F> {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let (tls, address) = (self.0(), uri.authority().map(ToString::to_string).unwrap_or_default());
-        Box::pin(async move { tls.connect(&address).await.map(TokioIo::new) })
+        let (tls, address) = ((self.tls)(), uri.authority().map(ToString::to_string).unwrap_or_default());
+        let is_shuffled = self.is_shuffled;
+        Box::pin(async move {
+            let mut targets = Vec::from_iter(lookup_host(address).await?);
+            if is_shuffled {
+                targets.shuffle(&mut rand::rng());
+            }
+            dial::stream(targets, tls).await.map(TokioIo::new)
+        })
     }
 }
 

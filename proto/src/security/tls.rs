@@ -5,6 +5,7 @@
 //! Not here: the side of the server (`node/src/security/`).
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
@@ -14,8 +15,10 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, InvalidMessage, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::lookup_host;
 use tokio_rustls::TlsConnector;
+
+use crate::dial::{self, tcp_to};
 
 /// The name that the CA of a cluster gives to its nodes, and to nobody else.
 pub const NODE_NAME: &str = "node.driftkv.internal";
@@ -54,15 +57,20 @@ impl Tls {
 
     /// Connects to `address`, which is `host:port`. The caller sets the deadline.
     pub async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>> {
+        let targets = lookup_host(address).await?.collect();
+        dial::stream(targets, Some(self.clone())).await
+    }
+
+    pub(crate) async fn connect_to(&self, target: SocketAddr) -> io::Result<Box<dyn Stream>> {
         let name = ServerName::try_from(NODE_NAME).map_err(io::Error::other)?;
-        let error = match TlsConnector::from(Arc::clone(&self.config)).connect(name, tcp(address).await?).await {
+        let error = match TlsConnector::from(Arc::clone(&self.config)).connect(name, tcp_to(target).await?).await {
             Ok(stream) => return Ok(Box::new(stream)),
             Err(error) => error,
         };
         let why = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
             Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
                 if self.may_fall_back {
-                    return Ok(Box::new(tcp(address).await?));
+                    return Ok(Box::new(tcp_to(target).await?));
                 }
                 "the node speaks no TLS, so its cluster is unsecured and needs no credentials".to_owned()
             }
@@ -75,12 +83,6 @@ impl Tls {
         };
         Err(io::Error::new(error.kind(), why))
     }
-}
-
-async fn tcp(address: &str) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(address).await?;
-    stream.set_nodelay(true)?;
-    Ok(stream)
 }
 
 /// The cryptography that all our connections use.

@@ -1,4 +1,4 @@
-//! One attempt to connect to a name. Its IP addresses race as in Happy Eyeballs (RFC 8305 5).
+//! One attempt to connect to a name. Its IP addresses race (`crate::dial`).
 //!
 //! While none answers, further rounds join the race. They may find that the name has new addresses, or that a
 //! balancer chooses another node. The earlier rounds go on, because they may only be slow.
@@ -14,10 +14,9 @@ use tonic::Code;
 
 use super::Connection;
 use crate::client::Connector;
+use crate::dial::{first_success, race};
 use crate::error::KvError;
 
-/// How long an IP address has before the next one is tried as well.
-const HEAD_START: Duration = Duration::from_millis(250);
 const ROUND_PAUSE_FIRST: Duration = Duration::from_secs(1);
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
 
@@ -41,8 +40,9 @@ where
     let (mut tasks, mut pause) = (JoinSet::new(), ROUND_PAUSE_FIRST);
     loop {
         tasks.spawn(begin());
-        if let Ok(outcome) = timeout(pause, first_success(&mut tasks)).await {
-            return outcome;
+        let mut last = None;
+        if let Ok(opened) = timeout(pause, first_success(&mut tasks, |error| last = Some(error))).await {
+            return opened.map(Ok).or(last.map(Err)).unwrap_or_else(no_address);
         }
         pause = ROUND_PAUSE;
     }
@@ -52,36 +52,11 @@ async fn round(connector: Connector, address: String) -> Result<Connection, KvEr
     let authority = connector.authority(&address)?;
     let targets = lookup_host(authority).await.map_err(|error| failure(&address, &error.to_string()))?;
     let openings = Vec::from_iter(targets.map(|target| Connection::open(connector.clone(), address.clone(), target)));
-    race(openings).await
+    race(openings, |_| false).await.unwrap_or_else(no_address)
 }
 
-/// Begins each opening when those before it have failed or have had their head start.
-async fn race<T, Opening>(openings: Vec<Opening>) -> Result<T, KvError>
-where
-    T: Send + 'static,
-    Opening: Future<Output = Result<T, KvError>> + Send + 'static,
-{
-    let mut tasks = JoinSet::new();
-    for opening in openings {
-        if let Ok(Ok(opened)) = timeout(HEAD_START, first_success::<T>(&mut tasks)).await {
-            return Ok(opened);
-        }
-        tasks.spawn(opening);
-    }
-    first_success(&mut tasks).await
-}
-
-/// Errors: no task is left. The error is that of the last one.
-async fn first_success<T: 'static>(tasks: &mut JoinSet<Result<T, KvError>>) -> Result<T, KvError> {
-    let mut last = KvError::no_answer(Code::Unavailable, "no IP address could be tried", false);
-    while let Some(joined) = tasks.join_next().await {
-        match joined {
-            Ok(Ok(opened)) => return Ok(opened),
-            Ok(Err(error)) => last = error,
-            Err(_) => {}
-        }
-    }
-    Err(last)
+fn no_address<T>() -> Result<T, KvError> {
+    Err(KvError::no_answer(Code::Unavailable, "no IP address could be tried", false))
 }
 
 #[cfg(test)]
@@ -102,10 +77,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_address_that_is_silent_or_refuses_holds_up_no_other_and_a_slow_one_goes_on() {
-        assert_eq!(race(vec![opens(100, "first"), opens(0, "second")]).await, Ok("first"));
-        assert_eq!(race(vec![opens(SILENT_MS, "first"), opens(0, "refused"), opens(0, "third")]).await, Ok("third"));
-        assert_eq!(race(vec![opens(3_000, "first"), opens(0, "refused")]).await, Ok("first"));
-        assert_eq!(race(vec![opens(0, "refused"), opens(0, "refused")]).await, Err(failure("kv:7400", "refused")));
+        let race = |openings| race(openings, |_| false);
+        assert_eq!(race(vec![opens(100, "first"), opens(0, "second")]).await, Some(Ok("first")));
+        assert_eq!(
+            race(vec![opens(SILENT_MS, "first"), opens(0, "refused"), opens(0, "third")]).await,
+            Some(Ok("third"))
+        );
+        assert_eq!(race(vec![opens(3_000, "first"), opens(0, "refused")]).await, Some(Ok("first")));
+        assert_eq!(
+            race(vec![opens(0, "refused"), opens(0, "refused")]).await,
+            Some(Err(failure("kv:7400", "refused")))
+        );
     }
 
     #[tokio::test(start_paused = true)]

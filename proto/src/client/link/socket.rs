@@ -13,13 +13,13 @@ use std::task::{Context, Poll};
 
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::Uri;
 
 use crate::client::Credentials;
+use crate::dial::stream_to;
 use crate::security::tls::Stream;
 
 /// The size of a PING frame of HTTP/2 (RFC 9113 6.7).
@@ -86,22 +86,12 @@ impl Service<Uri> for Dialer {
 
     fn call(&mut self, _: Uri) -> Self::Future {
         let activity = RetireOnDrop(Arc::clone(&self.activity));
-        let opening = open(self.target, self.credentials.clone());
+        let opening = stream_to(self.target, self.credentials.as_ref().map(Credentials::tls));
         Box::pin(async move {
             let socket: Box<dyn Stream> = Box::new(Socket { stream: opening.await?, activity });
             Ok(TokioIo::new(socket))
         })
     }
-}
-
-async fn open(target: SocketAddr, credentials: Option<Credentials>) -> io::Result<Box<dyn Stream>> {
-    if let Some(credentials) = credentials {
-        let (tls, address) = (credentials.tls(), target.to_string());
-        return tls.connect(&address).await;
-    }
-    let stream = TcpStream::connect(target).await?;
-    stream.set_nodelay(true)?;
-    Ok(Box::new(stream))
 }
 
 impl AsyncRead for Socket {
