@@ -44,9 +44,9 @@ pub async fn run(args: &UpArgs, sources: &[Source]) -> Result<(), Failure> {
         return run_one(args, source, name, &data).await;
     }
     check_directory(args, &data, &names, own.is_some())?;
-    let mut starts = Vec::new();
+    let (mut starts, first_port) = (Vec::new(), first_port(args, &data, &names)?);
     for ((source, name), index) in sources.iter().zip(&names).zip(0..) {
-        starts.push(Start::new(args_of(args, &data.join(name), index)?, Some(source))?);
+        starts.push(Start::new(args_of(args, &data.join(name), first_port, index)?, Some(source))?);
     }
     let mut plans = starts.iter().map(Start::plan).collect::<Result<Vec<_>, _>>()?;
     check_apart(&plans)?;
@@ -113,15 +113,26 @@ fn check_directory(args: &UpArgs, data: &Path, names: &[String], has_cluster: bo
     }
 }
 
+/// Where the ports of the file begin. Without the flag, a new region takes its place beside one that has run before.
+fn first_port(args: &UpArgs, data: &Path, names: &[String]) -> Result<u16, Failure> {
+    let mut first = args.base_port;
+    for (name, index) in names.iter().zip(0..) {
+        let remembered =
+            ClusterFile::read(&data.join(name))?.and_then(|it| it.base_port.checked_sub(PORTS_STRIDE * index));
+        first = first.or(remembered.filter(|port| *port > 0));
+    }
+    Ok(first.unwrap_or(BASE_PORT_DEFAULT))
+}
+
 /// The flags for the region with this `index` in the file.
-fn args_of(args: &UpArgs, data: &Path, index: u16) -> Result<UpArgs, Failure> {
+fn args_of(args: &UpArgs, data: &Path, first_port: u16, index: u16) -> Result<UpArgs, Failure> {
     let shifted = |port: u16, by: u16| {
         let hint = "Choose a lower one. Nothing was started.";
         port.checked_add(by).ok_or_else(|| Failure::usage(format!("the regions need ports above {port}")).hint(hint))
     };
     let base_port = match (args.base_port, ClusterFile::read(data)?) {
         (None, Some(before)) => before.base_port,
-        (first, _) => shifted(first.unwrap_or(BASE_PORT_DEFAULT), PORTS_STRIDE * index)?,
+        _ => shifted(first_port, PORTS_STRIDE * index)?,
     };
     let dashboard_port = args.dashboard_port.map(|port| if port == 0 { Ok(0) } else { shifted(port, index) });
     let (data, dashboard_port) = (Some(PathBuf::from(data)), dashboard_port.transpose()?);

@@ -70,6 +70,19 @@ fn the_example_starts_two_linked_regions_with_a_delay_and_its_advice_works() {
 }
 
 #[test]
+fn a_replaced_region_takes_its_ports_beside_the_one_that_remembers_them() {
+    let (port, _claim) = two_blocks();
+    let (_, _, directory) = Up::start_in(directory_with(&pair("")), port).stop();
+    for region in ["eu", "us"] {
+        let (folder, aside) = (directory.path().join(".driftkv").join(region), directory.path().join("aside"));
+        fs::rename(&folder, &aside).unwrap();
+        let planned = run(&["up", "-f", "cluster.yaml", "--dry-run"], directory.path(), b"").ended(0);
+        planned.shows(&[&port.to_string(), &(port + 100).to_string()]);
+        fs::rename(aside, folder).unwrap();
+    }
+}
+
+#[test]
 fn secured_regions_of_one_file_exchange_their_tokens_and_one_of_them_is_restored_beside_them() {
     let (port, _claim) = two_blocks();
     let (up, backup) = (Up::start_in(directory_with(&pair(SECURITY)), port), directory_with(&pair(SECURITY)));
