@@ -77,6 +77,8 @@ pub enum LayoutCommand<C: ClapArgs> {
     ///
     /// The new node copies the partitions of the old one from the other owners. It has the old name, unless
     /// --with names it. Start it first. Under `driftkv up` this command does that, and puts the old data aside.
+    ///
+    /// Switch the old node off first. While it runs behind a cut, even strict reads can miss acknowledged writes.
     Replace {
         #[command(flatten)]
         args: ReplaceArgs,
@@ -155,7 +157,8 @@ pub struct RemoveArgs {
     /// The names of the members
     #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
     pub nodes: Vec<String>,
-    /// Their data is gone. Remove them at once, and copy their partitions from the other owners
+    /// Their data is gone. Remove them at once, and copy their partitions from the other owners. Switch them off
+    /// first, because while one runs behind a cut, even strict reads can miss acknowledged writes
     #[arg(long)]
     pub lost: bool,
     /// Go on although other copies are missing too, so that acknowledged writes may be lost

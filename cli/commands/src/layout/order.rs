@@ -91,6 +91,7 @@ pub async fn propose(view: &View, request: EditLayoutRequest) -> Result<EditLayo
 /// Makes a change, or shows what it would move. Returns the cluster at its end, if the flags ask to wait.
 pub async fn carry_out(view: &View, request: EditLayoutRequest, how: MoveArgs) -> Result<Option<View>, Failure> {
     let reply = propose(view, EditLayoutRequest { dry_run: how.dry_run, ..request.clone() }).await?;
+    warn_of_stale_reads(view, &request.lost);
     if let Some(next) = &reply.preview {
         return style::print(preview::text(Paint::stdout(), view, next)).map(|()| None);
     }
@@ -103,6 +104,18 @@ pub async fn carry_out(view: &View, request: EditLayoutRequest, how: MoveArgs) -
     let leavers: Vec<u64> = leavers.map(|edit| edit.incarnation).collect();
     let warning = goes_on(view, &request);
     progress::follow(&view.asked, reply.version, [&joiners, &leavers], how.timeout, &warning).await.map(Some)
+}
+
+/// A member that is only cut off does not hear that it was declared lost.
+fn warn_of_stale_reads(view: &View, lost: &[u64]) {
+    let silent: Vec<u64> =
+        lost.iter().copied().filter(|node| has(&view.layout, *node) && view.node(*node).is_none()).collect();
+    if !silent.is_empty() {
+        style::note(&one_line(&format!(
+            "warning: if the old {} still runs somewhere, switch it off; until then, even strict reads can miss acknowledged writes",
+            names(&view.layout, &silent)
+        )));
+    }
 }
 
 /// Says that Ctrl-C does not undo a change, and what does if members give up their partitions. A signal needs

@@ -2,14 +2,14 @@
 //! Source: docs/design.md, Identity and the rollback fence, and Moving partitions.
 
 use driftkv_core::effect::{Put, Reply};
-use driftkv_core::layout::{Member, Order, Slot};
+use driftkv_core::layout::{Duty, Edit, Layout, Member, Order, Slot};
 use driftkv_core::message::{Message, Move};
 
 use crate::invariants::Invariant;
 use crate::run::losses;
 use crate::run::stage::Stage;
 use crate::world::network::{Cut, Recorded};
-use crate::world::{incarnation, member};
+use crate::world::{PARTITIONS, incarnation, member};
 
 scenes! {
     an_answer_to_a_lost_boot_reaches_the_next: Three,
@@ -17,6 +17,7 @@ scenes! {
     a_disk_that_was_set_back_numbers_its_forwards_as_before: PlainFive,
     a_put_is_forgotten_with_the_only_two_disks_that_had_it: PlainFive,
     a_disk_is_lost_while_a_row_names_all_members: Three,
+    a_strict_read_misses_a_write_beside_a_leaver_that_was_declared_lost: PlainFive,
     a_joiner_repeats_its_question_under_the_next_leader: Led,
 }
 
@@ -141,4 +142,36 @@ fn part_number(recorded: &Recorded) -> Option<u64> {
         Message::Move(Move::CopyAsk { op, .. } | Move::CopyGive { op, .. }) => Some(op),
         _ => None,
     }
+}
+
+/// A reader and the leaver miss the step that makes the joiner a reader. The leaver is declared lost while it runs, so
+/// two nodes take a write that the other two never see. The manual says to switch such a node off first.
+fn a_strict_read_misses_a_write_beside_a_leaver_that_was_declared_lost(stage: &mut Stage) {
+    let (([writer, reader, leaver], _), key) = (stage.roles(), stage.plain.clone());
+    let old = stage.overwrite(writer);
+    stage.world.judge_mut().has_moves = true;
+    let edit = Edit { incarnation: incarnation(leaver), duty: Some(Duty::Drain), ..Edit::default() };
+    stage.world.propose(writer, edit.into());
+    let is_swapped = |layout: &Layout| {
+        let mut row = layout.row(key.partition(PARTITIONS)).iter();
+        row.any(|slot| matches!(slot, Slot::Leaving(_, node) if *node == incarnation(leaver)))
+    };
+    stage.wait_until("the joiner reads", |stage| (0..5).filter_map(|it| stage.world.layout_of(it)).any(is_swapped));
+    for (near, far) in (0..5).filter(|it| ![reader, leaver].contains(it)).flat_map(|it| [(it, reader), (it, leaver)]) {
+        stage.world.cut(near, far, Cut::Broken);
+        stage.world.cut(far, near, Cut::Broken);
+    }
+    stage.wait(300);
+    stage.world.judge_mut().facts.lost = Some(leaver);
+    stage.world.propose(writer, Order { lost: vec![incarnation(leaver)], ..Order::default() });
+    stage.wait_until("the loss needs no consent", |stage| !stage.world.members().contains(&leaver));
+    stage.wait(300);
+    stage.overwrite(writer);
+    let read = stage.read_some(reader, &key, 2);
+    let is_stale = matches!(&read, Some(Ok(Reply::Get { siblings, achieved, .. }))
+        if achieved.is_strict && siblings.iter().map(|it| it.request).eq([old.request]));
+    stage.expect(Invariant::EveryRequestEnds, is_stale, &format!("a strict read shows the old value: {read:?}"));
+    stage.world.destroy(leaver);
+    let read = stage.read_some(reader, &key, 2);
+    stage.expect(Invariant::HonestQuorums, matches!(read, Some(Err(_))), "switching the leaver off ends such reads");
 }
