@@ -176,6 +176,15 @@ groups:
     annotations:
       summary: "Deleted keys stay on all disks until {{ $labels.namespace }}/{{ $labels.target }} agrees to remove them"
       runbook_url: docs/troubleshooting.md#memberblocks
+  - alert: DriftkvClocksDiffer
+    expr: >-
+      max by (namespace, service) (abs(driftkv_clock_offset_seconds)) > 1
+      or max by (namespace, service) (abs(driftkv_region_clock_offset_seconds)) > 1
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "The clocks of the nodes or regions of {{ $labels.namespace }}/{{ $labels.service }} differ by {{ $value | humanizeDuration }}"
+      runbook_url: docs/troubleshooting.md#clocks-differ
   - alert: DriftkvRegionUnreachable
     expr: >-
       max by (namespace, service, region) (driftkv_region_reachable) == 0
@@ -217,31 +226,31 @@ groups:
     expr: >-
       clamp_min(max by (namespace, pod) (driftkv_disk_bytes{state="free"}) - max by (namespace, pod) (driftkv_disk_bytes{state="reserved"}), 0)
       / (sum by (namespace, pod) (deriv(driftkv_log_bytes{state="live"}[30m])) > 0) < 7 * 86400
-      and max by (namespace, pod) (driftkv_region_linked == 1 and (driftkv_region_reachable == 0 or driftkv_region_refused == 1))
+      and max by (namespace, pod) (driftkv_region_linked == 1 and (driftkv_region_reachable == 0 or driftkv_region_refused == 1 or driftkv_region_reap_waiting_keys > 0))
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: "While a region is away, the disk of {{ $labels.namespace }}/{{ $labels.pod }} lasts for {{ $value | humanizeDuration }}"
+      summary: "While a region or one of its nodes is away, the disk of {{ $labels.namespace }}/{{ $labels.pod }} lasts for {{ $value | humanizeDuration }}"
       runbook_url: docs/troubleshooting.md#a-region-is-away-and-room-runs-out
   - alert: DriftkvRegionAwayIndexFills
     expr: >-
       clamp_min(0.9 * max by (namespace, pod) (driftkv_index_bytes{state="limit"} > 0) - max by (namespace, pod) (driftkv_index_bytes{state="used"}), 0)
       / (sum by (namespace, pod) (deriv(driftkv_index_bytes{state="used"}[30m])) > 0) < 7 * 86400
-      and max by (namespace, pod) (driftkv_region_linked == 1 and (driftkv_region_reachable == 0 or driftkv_region_refused == 1))
+      and max by (namespace, pod) (driftkv_region_linked == 1 and (driftkv_region_reachable == 0 or driftkv_region_refused == 1 or driftkv_region_reap_waiting_keys > 0))
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: "While a region is away, the index of {{ $labels.namespace }}/{{ $labels.pod }} takes new keys for {{ $value | humanizeDuration }}"
+      summary: "While a region or one of its nodes is away, the index of {{ $labels.namespace }}/{{ $labels.pod }} takes new keys for {{ $value | humanizeDuration }}"
       runbook_url: docs/troubleshooting.md#a-region-is-away-and-room-runs-out
   - alert: DriftkvRegionAwayQuotaFills
     expr: >-
       clamp_min(1 - max by (namespace, pod) (driftkv_quota_used_ratio), 0)
       / (max by (namespace, pod) (deriv(driftkv_quota_used_ratio[30m])) > 0) < 7 * 86400
-      and max by (namespace, pod) (driftkv_region_linked == 1 and (driftkv_region_reachable == 0 or driftkv_region_refused == 1))
+      and max by (namespace, pod) (driftkv_region_linked == 1 and (driftkv_region_reachable == 0 or driftkv_region_refused == 1 or driftkv_region_reap_waiting_keys > 0))
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: "While a region is away, the fullest quota on {{ $labels.namespace }}/{{ $labels.pod }} lasts for {{ $value | humanizeDuration }}"
+      summary: "While a region or one of its nodes is away, the fullest quota on {{ $labels.namespace }}/{{ $labels.pod }} lasts for {{ $value | humanizeDuration }}"
       runbook_url: docs/troubleshooting.md#a-region-is-away-and-room-runs-out
   - alert: DriftkvBackupHoldLasts
     expr: max by (namespace, pod) (driftkv_backup_hold) > 0

@@ -1,4 +1,4 @@
-//! `driftkv region`: shows the other regions, waits for them, adds them and gives them up.
+//! `driftkv region`: shows the other regions, waits for them, syncs with them, adds them and gives them up.
 //! Invariant: a command that is repeated changes nothing more, and never gives up another cluster than it names.
 //! Not here: what the answers of the nodes mean (`driftkv_admin::regions`), and regions in a manifest (`up/regions.rs`).
 
@@ -6,6 +6,7 @@ mod add;
 pub mod history;
 mod remove;
 pub mod status;
+pub mod sync;
 pub mod wait;
 
 use driftkv_admin::regions::{self, Summary};
@@ -27,6 +28,7 @@ pub async fn run(command: &RegionCommand, endpoints: &Endpoints) -> Result<(), F
     match command {
         RegionCommand::Status { output, .. } => status::run(*output, endpoints).await,
         RegionCommand::Wait { args, .. } => wait::run(args, endpoints).await,
+        RegionCommand::Sync { args, .. } => sync::run(args, endpoints).await,
         RegionCommand::Add { args, .. } => add::run(args, endpoints).await,
         RegionCommand::Remove { args, .. } => remove::run(args, endpoints).await,
     }

@@ -27,6 +27,7 @@ mod reaping;
 mod redis;
 mod security;
 pub mod store;
+pub mod survey;
 pub mod watch;
 
 use security::Summary;
@@ -127,6 +128,9 @@ impl Seen {
         }
         for line in self.layout.iter().flat_map(|layout| region::status::lines(layout, &known(&self.answers))) {
             out += &format!("{}\n", wrapped(&line, width));
+        }
+        for line in survey::remarks(&known(&self.answers)) {
+            out += &format!("{}\n", paint.yellow(&wrapped(&line, width)));
         }
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         let security = Summary::of(&known(&self.answers)).remarks(now_ms);
@@ -407,6 +411,7 @@ fn node_json(status: &StatusReply) -> Value {
         "quotas": limits::quotas_json(status), "clients": limits::clients_json(status),
         "redisRefusals": redis::refusals_json(status),
         "store": status.store.as_ref().map(store::json),
+        "levels": survey::levels_json(status), "clockOffsetsMs": survey::clocks_json(status),
         "security": status.security.as_ref().map(security::json),
         "operationsInFlight": status.operations_in_flight, "faults": faults(status.faults.as_ref()),
         "peers": peers.collect::<Vec<_>>(), "hints": hints.collect::<Vec<_>>(), "counters": status.counters,

@@ -39,7 +39,7 @@ pub fn event(state: State, name: &str) -> String {
         State::Refused => format!("The exchange with the region {name} was refused."),
         State::Unreachable => format!("The region {name} stopped answering."),
         State::Linking => format!("The region {name} began to be linked."),
-        State::Filling => format!("The first full sync with the region {name} began."),
+        State::Filling => format!("A full sync with the region {name} began."),
         State::Behind => format!("The exchange with the region {name} was behind."),
         State::Current => format!("The region {name} became current."),
     }

@@ -16,6 +16,7 @@ use crate::picture::{ClusterView, NO_ANSWER, WatchedNode};
 use crate::{plans, regions};
 
 mod region;
+mod survey;
 #[cfg(test)]
 mod tests;
 
@@ -46,6 +47,7 @@ pub fn of(picture: &ClusterView, differing: usize) -> Sentence {
     let case = Case { picture, layout, differing };
     let findings = [
         case.other_cluster(),
+        survey::refused(picture),
         case.absence(),
         case.network(),
         case.leader(),
@@ -56,6 +58,8 @@ pub fn of(picture: &ClusterView, differing: usize) -> Sentence {
         case.moves(),
         case.repair(),
         case.plan(),
+        survey::clocks(picture),
+        region::reaping(picture),
         case.settings(),
         picture.is_awaited().then(asking),
     ];

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 use driftkv_commands::args::maps::MapsCommand;
-use driftkv_commands::args::region::WaitArgs;
+use driftkv_commands::args::region::{SyncArgs, WaitArgs};
 use driftkv_commands::args::transfer::{ExportArgs, ImportArgs, KeysArgs};
 use driftkv_commands::args::{
     BucketsArgs, CONTEXT_FILE_ID, CONTEXT_ID, DamageArgs, DashboardArgs, DeleteArgs, GetArgs, InspectArgs,
@@ -369,8 +369,13 @@ pub enum RegionCommand {
     },
     /// Wait until another region has all that this one has acknowledged so far
     ///
-    /// All members must run. Writes that come later are not waited for.
+    /// All members must run, and the region must answer. Writes that come later are not waited for. If either
+    /// region has lost a node, this also waits until the other has refilled it.
     Wait(WaitArgs),
+    /// Start a full sync with another region, in both directions
+    ///
+    /// The regions compare all shared keys, and send only those that differ.
+    Sync(SyncArgs),
     /// Print the Secret with which another region calls this one: the CA, and that region's token
     ///
     /// Apply it in the namespace of the other KVCluster, whose entry for this region names it in `secret`:

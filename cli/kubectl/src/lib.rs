@@ -139,6 +139,10 @@ async fn regions(which: &Which, command: &RegionCommand) -> Result<(), Failure> 
             let nodes = reach().await?;
             nodes.explain(driftkv_commands::region::wait::run(args, &nodes.endpoints()).await)
         }
+        RegionCommand::Sync(args) => {
+            let nodes = reach().await?;
+            nodes.explain(driftkv_commands::region::sync::run(args, &nodes.endpoints()).await)
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 //! - [`ask()`] and [`ask_all`]: questions with a deadline
 //! - [`view`]: one look at the layout and its members, and changes of the layout
 //! - [`health`]: what the answers of nodes mean
+//! - [`clocks`] and [`reaping`]: whose clock differs, and for which regions deleted keys wait
 //! - [`settle`]: turns processes into a cluster
 //! - [`membership`]: who must join or leave
 //! - [`RecordKind`] and [`ring`]: where a key lives
@@ -18,6 +19,7 @@
 
 mod ask;
 pub mod buckets;
+pub mod clocks;
 pub mod damage;
 mod endpoint;
 mod error;
@@ -25,6 +27,7 @@ pub mod health;
 pub mod inspect;
 mod kind;
 pub mod membership;
+pub mod reaping;
 mod refusal;
 pub mod regions;
 pub mod ring;

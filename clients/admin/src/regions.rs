@@ -7,6 +7,7 @@
 //! Not here: asking the nodes, and advice for people (`cli/commands/src/region/`).
 
 mod drain;
+mod refill;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ mod tests;
 pub use drain::{Arrival, GiveUp, Obstacle};
 pub use driftkv_config::regions::{Declaration, RegionError, check_name};
 use driftkv_proto::v1::{Layout, Region, RegionDeclaration, SharedBucket};
+pub use refill::misses_refill;
 pub use summary::{BEHIND_MS, Backlog, State, Summary, summarize};
 
 /// The declaration as `EditLayoutRequest.regions` takes it. Buckets without regions are left out.

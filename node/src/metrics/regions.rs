@@ -1,15 +1,11 @@
 //! The metrics of the links to other regions. A cluster without regions has none.
 
-use std::sync::atomic::AtomicU64;
-
-use driftkv_core::effect::RegionStatus;
-use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
+use driftkv_core::effect::{RegionStatus, Status};
 use prometheus_client::registry::{Registry, Unit};
 
-use super::values::{counters, family};
+use super::values::{counters, family, seconds};
 
-pub(super) fn register(registry: &mut Registry, regions: &[RegionStatus]) {
+pub(super) fn register(registry: &mut Registry, Status { regions, reaping, .. }: &Status) {
     if regions.is_empty() {
         return;
     }
@@ -38,10 +34,18 @@ pub(super) fn register(registry: &mut Registry, regions: &[RegionStatus]) {
         Unit::Bytes,
         totals(|it| it.state_bytes_sent),
     );
-    let lags = Family::<[(&str, String); 1], Gauge<f64, AtomicU64>>::default();
-    for region in regions {
-        lags.get_or_create(&[("region", region.name.clone())]).set(region.sending.lag_ms as f64 / 1_000.0);
-    }
+    registry.register("region_protocol_level", "The lowest of its nodes; 0: not known", gauges(|it| it.level.into()));
+    let keys_for = |name: &String| reaping.regions.iter().find(|it| it.name == *name).map_or(0, |it| it.keys);
+    let waiting = family("region", regions.iter().map(|it| (it.name.clone(), keys_for(&it.name))));
+    registry.register("region_reap_waiting_keys", "Deleted or expired keys that wait for it", waiting);
+    let offsets = seconds("region", regions.iter().filter_map(|it| Some((&it.name, it.clock_offset_ms? as f64))));
+    registry.register_with_unit(
+        "region_clock_offset",
+        "How far its clock is ahead of this node's",
+        Unit::Seconds,
+        offsets,
+    );
+    let lags = seconds("region", regions.iter().map(|it| (&it.name, it.sending.lag_ms as f64)));
     registry.register_with_unit(
         "region_lag",
         "The age of the oldest key that this node has to send there",

@@ -19,7 +19,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use super::regions;
 use super::store::Figures;
-use super::values::{counters, family, gauge};
+use super::values::{counters, family, gauge, seconds};
 use crate::driver::Handle;
 use crate::fairness::Clients;
 use crate::faults::Faults;
@@ -110,7 +110,8 @@ impl Snapshot {
             register_quotas(&mut registry, status);
             register_moves(&mut registry, status);
             register_reaping(&mut registry, status);
-            regions::register(&mut registry, &status.regions);
+            register_survey(&mut registry, status);
+            regions::register(&mut registry, status);
         }
         registry
     }
@@ -245,6 +246,19 @@ fn register_reaping(registry: &mut Registry, Status { reaping, peers, .. }: &Sta
         "reaped_writers",
         "Dead writers that it has dropped from keys that live",
         ConstCounter::new(reaping.writers_dropped),
+    );
+}
+
+fn register_survey(registry: &mut Registry, Status { survey, .. }: &Status) {
+    let levels = [("lowest", survey.level), ("needed", survey.level_needed)];
+    let levels = family("state", levels.map(|(state, level)| (state.to_owned(), level.into())));
+    registry.register("protocol_level", "The lowest level of the members, and the one that the data needs", levels);
+    let offsets = seconds("target", survey.clock_offsets_ms.iter().map(|(name, ms)| (name, *ms as f64)));
+    registry.register_with_unit(
+        "clock_offset",
+        "How far a member's clock is ahead of this node's",
+        Unit::Seconds,
+        offsets,
     );
 }
 

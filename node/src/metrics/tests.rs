@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
-use driftkv_core::effect::{Achieved, Event, Failure, IndexStatus, NodeState, PeerStatus, RegionStatus, Reply, Status};
+use driftkv_core::effect::{
+    Achieved, Event, Failure, IndexStatus, NodeState, PeerStatus, RegionStatus, Reply, Status, SurveyStatus,
+};
 use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::layout::Leader;
 use driftkv_log::Stats;
@@ -36,8 +38,8 @@ fn status() -> Status {
     Status {
         reaping: Default::default(),
         region: "eu".to_owned(),
-        survey: Default::default(),
-        regions: vec![RegionStatus { name: "us".to_owned(), ..RegionStatus::default() }],
+        survey: SurveyStatus { clock_offsets_ms: vec![("demo-1".to_owned(), -1_500)], ..SurveyStatus::default() },
+        regions: vec![RegionStatus { name: "us".to_owned(), clock_offset_ms: Some(0), ..RegionStatus::default() }],
         index: IndexStatus { bytes: 95, bytes_max: 100, is_full: true },
         leader: Some(Leader { incarnation: PEER, term: 1, since_ms: 0, is_unsafe: false }),
         leads: false,

@@ -1,5 +1,7 @@
 //! Makes gauges and counters of numbers that are read for one scrape.
 
+use std::sync::atomic::AtomicU64;
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -24,6 +26,18 @@ pub(super) fn family(label: &'static str, values: impl IntoIterator<Item = (Stri
     let family = Family::<Labels, Gauge>::default();
     for (value, count) in values {
         family.get_or_create(&[(label, escaped(&value))]).set(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+    family
+}
+
+/// Gauges in seconds, of times in milliseconds.
+pub(super) fn seconds<'a>(
+    label: &'static str,
+    times_ms: impl IntoIterator<Item = (&'a String, f64)>,
+) -> Family<Labels, Gauge<f64, AtomicU64>> {
+    let family = Family::<Labels, Gauge<f64, AtomicU64>>::default();
+    for (value, ms) in times_ms {
+        family.get_or_create(&[(label, escaped(value))]).set(ms / 1_000.0);
     }
     family
 }

@@ -94,7 +94,7 @@ reasons! {
     CannotConvert,
     /// Deleted or expired keys wait for their turn to be removed.
     KeysWaiting,
-    /// Deleted or expired keys cannot be removed. The message names the member that they wait for.
+    /// Deleted or expired keys cannot be removed. The message names the member or region that they wait for.
     MemberBlocks,
     /// The nodes hold data of different clusters. Nothing was changed.
     MixedClusters,

@@ -12,8 +12,9 @@ pub enum RegionCommand {
     /// Show each other region: its state, and the lag and backlog in both directions
     ///
     /// A region is `linking` until both sides have declared each other, and `filling` during its first
-    /// full sync. It is `behind` while a key has been pending for 10 s or a later full sync runs, and
-    /// otherwise `current`. If it is `unreachable` or `refused`, a line below the table says why.
+    /// full sync and the one after a lost node. It is `behind` while a key has been pending for 10 s or
+    /// another full sync runs, and otherwise `current`. If it is `unreachable` or `refused`, a line
+    /// below the table says why.
     Status {
         /// Output format
         #[arg(short, long, value_enum, default_value_t)]
@@ -23,10 +24,21 @@ pub enum RegionCommand {
     },
     /// Wait until another region has all that this one has acknowledged so far
     ///
-    /// All members must run. Writes that come later are not waited for.
+    /// All members must run, and the region must answer. Writes that come later are not waited for. If either
+    /// region has lost a node, this also waits until the other has refilled it.
     Wait {
         #[command(flatten)]
         args: WaitArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Start a full sync with another region, in both directions
+    ///
+    /// The regions compare all shared keys, and send only those that differ. It goes on after restarts and
+    /// cuts. `region wait` in each region says when the other has all its keys.
+    Sync {
+        #[command(flatten)]
+        args: SyncArgs,
         #[command(flatten)]
         connection: Connection,
     },
@@ -62,6 +74,13 @@ pub struct WaitArgs {
     /// Stop waiting after this time, with exit code 4 [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub timeout: Option<Duration>,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct SyncArgs {
+    /// The other region
+    #[arg(value_name = "REGION", value_parser = parse_name)]
+    pub region: String,
 }
 
 #[derive(Debug, ClapArgs)]
@@ -114,6 +133,7 @@ impl RegionCommand {
     pub fn connection(&self) -> &Connection {
         let (Self::Status { connection, .. }
         | Self::Wait { connection, .. }
+        | Self::Sync { connection, .. }
         | Self::Add { connection, .. }
         | Self::Remove { connection, .. }) = self;
         connection

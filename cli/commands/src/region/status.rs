@@ -1,6 +1,7 @@
 //! `region status`, and what `driftkv status` says about regions.
 //! Invariant: as in `driftkv status`, the command fails only if no node answers.
 
+use driftkv_admin::clocks;
 use driftkv_admin::regions::{self, Backlog, State, Summary};
 use driftkv_admin::view::View;
 use driftkv_proto::v1::{Layout, StatusReply};
@@ -10,6 +11,7 @@ use super::summaries;
 use crate::args::Output;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
+use crate::status::survey;
 use crate::style::{self, Paint, count, duration, hex, one_line};
 
 const HEADINGS: [&str; 10] =
@@ -26,9 +28,10 @@ pub async fn run(output: Output, endpoints: &Endpoints) -> Result<(), Failure> {
     }
 }
 
-/// One line for each other region, for `driftkv status`.
+/// The lines about the other regions, for `driftkv status`.
 pub fn lines(layout: &Layout, known: &[&StatusReply]) -> Vec<String> {
-    regions::summarize(known, layout.replication_factor).iter().map(sentence).collect()
+    let summaries = regions::summarize(known, layout.replication_factor);
+    summaries.iter().map(sentence).chain(summaries.iter().filter_map(|it| older_release(it, known))).collect()
 }
 
 /// Each other region, for programs.
@@ -59,7 +62,10 @@ fn text(paint: Paint, view: &View) -> String {
     let silent = silent_members(view);
     let silent =
         (!silent.is_empty()).then(|| format!("these figures lack {}, which did not answer", silent.join(", ")));
-    for line in summaries.iter().flat_map(remarks).chain(silent) {
+    let members = super::members(view);
+    let older = summaries.iter().filter_map(|summary| older_release(summary, &members));
+    let clocks = clocks::of_regions(&members).into_iter().map(|skew| survey::clock_line(&skew));
+    for line in summaries.iter().flat_map(remarks).chain(older).chain(clocks).chain(silent) {
         out += &format!("{}\n", paint.yellow(&one_line(&line)));
     }
     let gone = layout.regions_gone.iter();
@@ -116,6 +122,13 @@ fn remarks(summary: &Summary) -> Vec<String> {
     lines
 }
 
+fn older_release(summary: &Summary, members: &[&StatusReply]) -> Option<String> {
+    let own = members.iter().map(|member| member.survey.as_ref().map_or(0, |survey| survey.level)).min()?;
+    (summary.is_linked && summary.level? < own).then(|| {
+        format!("{} runs an older release, so newer features stay off in the buckets that it shares", summary.name)
+    })
+}
+
 fn silent_members(view: &View) -> Vec<&str> {
     let silent = view.layout.members.iter().filter(|member| view.node(member.incarnation).is_none());
     silent.map(|member| member.name.as_str()).collect()
@@ -148,5 +161,6 @@ fn region_json(layout: &Layout, summary: &Summary) -> Value {
         "buckets": super::history::buckets_json(layout, &summary.name), "problem": summary.problem,
         "sending": backlog(summary.sending), "receiving": summary.receiving.map(backlog),
         "silentMs": summary.silent_ms, "roundTripMs": summary.round_trip_ms, "unreachedBy": summary.unreached_by,
+        "level": summary.level,
     })
 }

@@ -54,12 +54,16 @@ pub async fn run(args: &WaitArgs, endpoints: &Endpoints) -> Result<(), Failure> 
             }
             // A cluster that refuses may no longer be the one that has confirmed the writes.
             _ if state == State::Refused => Ok(Step::Wait(format!("{name} is refused{problem}"))),
-            Ok(()) => Ok(Step::Done(())),
+            Ok(()) => Ok(Step::Done(regions::misses_refill(&view.layout, &members(view), name))),
             Err(Obstacle::NothingShared) => Err(Failure::usage(format!("no bucket is shared with {name}"))),
             Err(obstacle) => Ok(Step::Wait(format!("{name} is {state}: {obstacle}{problem}"))),
         }
     };
-    follow(endpoints, args.timeout, step).await?;
+    if follow(endpoints, args.timeout, step).await? {
+        style::note(
+            "warning: a region has lost a node, and nodes of release 0.4.0 refill its keys only with their weekly full sync; upgrade them",
+        );
+    }
     style::print_text(&format!("{name} has all writes that were acknowledged before this command\n"))
 }
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use driftkv_admin::NodeState;
-use driftkv_proto::v1::{ReapBlocker, ReapStatus, StatusReply};
+use driftkv_admin::reaping::{blocking_regions, cause};
+use driftkv_proto::v1::{ReapBlocker, ReapStatus, RegionBlocker, StatusReply};
 use serde_json::{Value, json};
 
 use crate::program;
@@ -27,6 +28,7 @@ pub fn remarks(known: &[&StatusReply]) -> Vec<String> {
     let mut lines: Vec<String> =
         [waiting].into_iter().chain(longest.into_values().map(|blocker| advice(blocker, known))).collect();
     lines.dedup();
+    lines.extend(blocking_regions(known.iter().copied()).iter().map(region_advice));
     lines
 }
 
@@ -50,13 +52,26 @@ fn advice(ReapBlocker { name, reason, for_ms }: &ReapBlocker, known: &[&StatusRe
     }
 }
 
+fn region_advice(region: &RegionBlocker) -> String {
+    let RegionBlocker { name, keys, for_ms, .. } = region;
+    let which = if *keys == 0 { "those of shared buckets".to_owned() } else { format!("{keys} of them") };
+    let way_on = if region.is_reachable { "the status there says more" } else { "bring it back, or give it up" };
+    format!("  region {name} has blocked {which} for {}, because it {}: {way_on}", duration(*for_ms), cause(region))
+}
+
 /// The part of one node, for programs.
 pub fn json(status: &ReapStatus) -> Value {
     let blocker = |it: &ReapBlocker| json!({ "name": it.name, "reason": it.reason, "forMs": it.for_ms });
+    let region = |it: &RegionBlocker| {
+        json!({
+            "name": it.name, "isReachable": it.is_reachable, "members": it.members, "keys": it.keys, "forMs": it.for_ms,
+        })
+    };
     json!({
         "keysWaiting": status.keys_waiting,
         "hasMore": status.has_more,
         "blockedBy": status.blocked_by.iter().map(blocker).collect::<Vec<_>>(),
+        "blockedByRegions": status.regions.iter().map(region).collect::<Vec<_>>(),
         "keysRemoved": status.keys_removed,
         "writersDropped": status.writers_dropped,
     })

@@ -1,14 +1,17 @@
-//! The sentence about the other region that is worst off.
+//! The sentences about the other region that is worst off, and about keys that wait for one.
 
+use driftkv_admin::reaping::{blocking_regions, cause};
 use driftkv_admin::regions::{State, Summary};
 
 use super::{faults, say};
-use crate::api::Sentence;
+use crate::api::{Level, Sentence};
 use crate::phrases::count;
 use crate::picture::ClusterView;
 use crate::regions;
 
 const STATUS: &str = "region status";
+/// A region that blocks reaping for less than this is probably just restarting a node.
+const GRACE_PERIOD_MS: u64 = 10_000;
 
 /// `None`: all regions are current, or there are none.
 pub(super) fn of(picture: &ClusterView) -> Option<Sentence> {
@@ -32,8 +35,8 @@ pub(super) fn of(picture: &ClusterView) -> Option<Sentence> {
             "The nodes link a bucket when all its regions declare it.",
         ),
         State::Filling => (
-            format!("The first full sync with the region {name} is running."),
-            "Until it ends, a get may miss keys that are on their way.",
+            format!("A full sync with the region {name} is running."),
+            "It follows a new link or a lost node. Until it ends, a get may miss keys that are on their way.",
         ),
         State::Behind => (
             format!("The exchange with the region {name} is behind."),
@@ -44,4 +47,14 @@ pub(super) fn of(picture: &ClusterView) -> Option<Sentence> {
     let is_injected = matches!(state, State::Unreachable | State::Behind)
         && faults(picture).any(|fault| fault.region() == Some(name));
     Some(if is_injected { sentence.injected() } else { sentence.advise(advice, STATUS) })
+}
+
+/// `None`: no deleted or expired key waits for another region.
+pub(super) fn reaping(picture: &ClusterView) -> Option<Sentence> {
+    let region =
+        blocking_regions(picture.answers()).into_iter().find(|it| it.keys > 0 && it.for_ms >= GRACE_PERIOD_MS)?;
+    let waiting =
+        count(region.keys, "copy of a deleted or expired key waits", "copies of deleted or expired keys wait");
+    let advice = format!("It {}. Until that ends, the keys keep their space and quota.", cause(&region));
+    Some(say(Level::Warning, format!("{waiting} for the region {}.", region.name)).advise(&advice, super::STATUS))
 }

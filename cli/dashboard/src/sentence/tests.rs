@@ -1,4 +1,4 @@
-use driftkv_proto::v1::{DiskStatus, HintStatus, Mode, StoreStatus};
+use driftkv_proto::v1::{DiskStatus, HintStatus, Mode, RegionBlocker, StoreStatus};
 
 use super::{ClusterView, HEAL, Level, of};
 use crate::picture::Poll;
@@ -30,6 +30,18 @@ fn all_is_well_only_once_every_member_has_answered() {
     assert_eq!(of(&ClusterView::default(), 0).level, Level::Busy);
     scene.statuses.pop();
     says(&mut scene, Level::Warning, "n4 does not answer, but every key still has a quorum.");
+}
+
+#[test]
+fn waiting_keys_a_wrong_clock_and_a_refused_member_are_named() {
+    let mut scene = Scene::new(3, 8);
+    let us = RegionBlocker { name: "us".to_owned(), keys: 25, for_ms: 60_000, ..RegionBlocker::default() };
+    scene.statuses.iter_mut().for_each(|it| it.reaping.get_or_insert_default().regions.push(us.clone()));
+    says(&mut scene, Level::Warning, "75 copies of deleted or expired keys wait for the region us.");
+    scene.statuses[0].survey.get_or_insert_default().clock_offsets_ms.insert("n2".to_owned(), -3_599_998);
+    says(&mut scene, Level::Warning, "The clock of n2 is 60 minutes behind that of n0.");
+    scene.statuses[0].survey.get_or_insert_default().refused.push("n1".to_owned());
+    says(&mut scene, Level::Critical, "n1 runs an older release that would destroy data.");
 }
 
 #[test]

@@ -9,10 +9,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use driftkv_proto::v1::{Layout, RegionProgress, StatusReply};
+use driftkv_proto::v1::{Layout, RegionProgress, StatusReply, SyncReasons};
 
 use super::summary::{FIRST_ANSWER_MS, State, reports, summary, view_of};
-use super::{buckets_with, named};
+use super::{buckets_with, named, refill};
 
 /// For how long a region may be silent in the middle of its drain.
 const SILENCE_MAX: Duration = Duration::from_secs(600);
@@ -41,6 +41,10 @@ pub enum Obstacle {
     Unconfirmed,
     #[error("{node} has {keys} pending keys for it, and {partitions} partitions in a full sync")]
     Sending { node: String, keys: u64, partitions: u32 },
+    #[error("it has yet to say whether it has lost a node")]
+    LossesUnknown,
+    #[error("this region has lost a node, and {node} is still offering it all keys again")]
+    Refilling { node: String },
     #[error("it has stopped answering while the backlogs drained, and counts as lost after ten minutes of silence")]
     Interrupted,
     #[error("only {reported} of its nodes have reported their backlog lately")]
@@ -69,6 +73,8 @@ pub enum GiveUp {
 pub struct Arrival {
     region: String,
     layout_version: u64,
+    /// A full sync that begins later has old writes with a new age. So new reasons begin the wait anew.
+    reasons: Vec<SyncReasons>,
     /// The members that have been seen without hints under that layout.
     without_hints: BTreeSet<u64>,
     /// Runs from the look after the one at which the last of them was.
@@ -126,7 +132,10 @@ impl Arrival {
         if buckets.is_empty() {
             return Err(Obstacle::NothingShared);
         }
-        self.look_at_ours(layout, members)
+        self.look_at_ours(layout, members)?;
+        let age = self.since_hints.as_mut().map(|stopwatch| stopwatch.read(members, &self.region));
+        refill::losses_known(members, &self.region, age.unwrap_or_default())?;
+        refill::refilled(layout, members, &self.region)
     }
 
     fn look_at_ours(&mut self, layout: &Layout, members: &[&StatusReply]) -> Result<(), Obstacle> {
@@ -134,6 +143,10 @@ impl Arrival {
             *self = Arrival { layout_version: layout.version, heard_at: self.heard_at, ..Arrival::new(&self.region) };
         }
         let backlogs = backlogs(layout, members, &self.region)?;
+        let reasons = refill::reasons(members, &self.region);
+        if reasons != self.reasons {
+            (self.reasons, self.since_hints) = (reasons, None);
+        }
         if let Some(stopwatch) = &mut self.since_hints {
             return all_younger(&backlogs, stopwatch.read(members, &self.region));
         }

@@ -22,7 +22,7 @@ pub enum State {
     Unreachable,
     /// No bucket is exchanged with it yet.
     Linking,
-    /// One of the two has not finished the first full sync of a bucket.
+    /// One of the two has not finished the first full sync of a bucket, or the one after a lost node.
     Filling,
     /// The lag is high, a full sync runs, or too few of its nodes say what they have yet to send.
     Behind,
@@ -41,7 +41,7 @@ pub struct Backlog {
     pub partitions_syncing: u64,
     /// Writes that wait for a node of the sending region, and are not pending yet.
     pub hints: u64,
-    /// The first full sync of a bucket is not finished.
+    /// The first full sync of a bucket, or the one after a lost node, is not finished.
     pub is_filling: bool,
     /// The nodes of the sending region that these figures are from.
     pub nodes: u32,
@@ -72,6 +72,8 @@ pub struct Summary {
     pub silent_ms: u64,
     /// The shortest round trip of the members that reach it.
     pub round_trip_ms: Option<u64>,
+    /// The lowest protocol level of its nodes, if a member knows it.
+    pub level: Option<u32>,
     /// The members that do not reach it.
     pub unreached_by: Vec<String>,
 }
@@ -148,6 +150,7 @@ pub(super) fn summary(members: &[&StatusReply], name: &str, replicas: u32) -> Op
         problem: worst.map(|view| view.problem.clone()),
         silent_ms: all().map(|view| view.silent_ms).min().unwrap_or(0),
         round_trip_ms: all().filter(|view| view.is_reachable).map(|view| view.round_trip_ms).min(),
+        level: all().map(|view| view.level).filter(|level| *level > 0).min(),
         unreached_by: unreached.map(|(member, _)| member.name.clone()).collect(),
     };
     if !all().any(|view| view.is_refused) {

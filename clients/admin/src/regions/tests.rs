@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use driftkv_proto::v1::{Member, PeerStatus, RegionProgress, RegionReport, RegionStatus, StatusReply};
+use driftkv_proto::v1::{
+    FormerMember, Member, PeerStatus, RegionProgress, RegionReport, RegionStatus, StatusReply, SyncReasons,
+};
 
 use super::*;
 
@@ -308,4 +310,38 @@ fn a_region_that_has_answered_during_its_drain_is_lost_only_after_a_long_silence
     assert_eq!(look_to_give_up(&mut arrival, &apart(6_500), 16_000), GiveUp::Wait(Obstacle::Interrupted));
     assert_eq!(look_to_give_up(&mut arrival, &refused(), 17_000), GiveUp::Wait(Obstacle::Interrupted));
     assert_eq!(look_to_give_up(&mut arrival, &apart(601_000), 610_500), GiveUp::AtOnce);
+}
+
+#[test]
+fn a_wait_needs_a_new_answer_and_covers_the_full_sync_that_it_brings() {
+    let heard = |age_ms, lost_version, keys| {
+        members(|_, us| {
+            us.losses_known_ms = Some(age_ms);
+            (ours(us).syncs, ours(us).keys_pending) = (Some(SyncReasons { lost_version, asked_ms: 0 }), keys);
+            ours(us).oldest_ms = 1_500;
+        })
+    };
+    let (mut arrival, layout) = (Arrival::new("us"), linked());
+    assert_eq!(look(&mut arrival, &layout, &heard(500, 0, 0), 0), Err(Obstacle::Unconfirmed));
+    for second in 1..9 {
+        assert_eq!(look(&mut arrival, &layout, &heard(second * 1_000, 0, 0), second), Err(Obstacle::LossesUnknown));
+    }
+    assert_eq!(look(&mut arrival, &layout, &heard(100, 7, 5), 9), Err(Obstacle::Unconfirmed));
+    assert!(matches!(look(&mut arrival, &layout, &heard(100, 7, 5), 10), Err(Obstacle::Sending { .. })));
+    assert_eq!(look(&mut arrival, &layout, &heard(100, 7, 0), 11), Ok(()));
+}
+
+#[test]
+fn a_region_with_a_loss_waits_for_its_refill_unless_the_other_is_too_old() {
+    let layout = Layout { former: vec![FormerMember { is_lost: true, ..FormerMember::default() }], ..linked() };
+    let verdict = |losses_known_ms, is_filling| {
+        let members =
+            members(|at, us| (us.losses_known_ms, theirs(us).is_filling) = (losses_known_ms, is_filling && at == 1));
+        let mut arrival = Arrival::new("us");
+        let [.., last] = [0, 1, 2].map(|second| look(&mut arrival, &layout, &members, second));
+        (last, misses_refill(&layout, &members.iter().collect::<Vec<_>>(), "us"))
+    };
+    assert_eq!(verdict(Some(0), true), (Err(Obstacle::Refilling { node: "u1".to_owned() }), false));
+    assert_eq!(verdict(Some(0), false), (Ok(()), false));
+    assert_eq!(verdict(None, true), (Ok(()), true));
 }

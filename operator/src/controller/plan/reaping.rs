@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use driftkv_admin::NodeState;
+use driftkv_admin::reaping::{blocking_regions, cause};
 
 use super::{Inputs, lost};
 use crate::controller::reason::Reason;
@@ -25,11 +26,12 @@ pub(super) fn verdict(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
     let blockers = reported().flat_map(|node| &node.blocked_by).filter(|blocker| blocker.for_ms >= GRACE_PERIOD_MS);
     let blockers: BTreeMap<&str, &str> =
         blockers.map(|blocker| (blocker.name.as_str(), blocker.reason.as_str())).collect();
-    let reason = if blockers.is_empty() { Reason::KeysWaiting } else { Reason::MemberBlocks };
-    Some((
-        reason,
-        blockers.into_iter().fold(waiting, |message, (name, why)| message + " " + &advice(inputs, name, why)),
-    ))
+    let regions = blocking_regions(serving()).into_iter().filter(|it| it.keys > 0 && it.for_ms >= GRACE_PERIOD_MS);
+    let regions = regions.map(|region| format!("The region {} must agree, but it {}.", region.name, cause(&region)));
+    let causes: Vec<String> =
+        blockers.into_iter().map(|(name, why)| advice(inputs, name, why)).chain(regions).collect();
+    let reason = if causes.is_empty() { Reason::KeysWaiting } else { Reason::MemberBlocks };
+    Some((reason, causes.iter().fold(waiting, |message, cause| message + " " + cause)))
 }
 
 fn advice(inputs: &Inputs<'_>, name: &str, why: &str) -> String {

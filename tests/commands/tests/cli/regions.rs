@@ -1,11 +1,13 @@
 //! Tests regions through the command, on real processes.
 //! - `commands`: `driftkv region`, `--wait-for` and the Rust client
 //! - `lost`: the page about a lost region, as it is written
+//! - `refills`: full syncs after a loss and on demand, and what the status says of waiting keys and clocks
 //! - `slips`: mistakes that must harm no other region
 //! - `together`: one `up` with several regions
 
 mod commands;
 mod lost;
+mod refills;
 mod slips;
 mod together;
 

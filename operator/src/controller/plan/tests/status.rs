@@ -1,4 +1,4 @@
-use driftkv_proto::v1::{DiskStatus, HintStatus, ReapBlocker, ReapStatus};
+use driftkv_proto::v1::{DiskStatus, HintStatus, ReapBlocker, ReapStatus, RegionBlocker};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
@@ -244,6 +244,15 @@ fn what_was_said_of_an_experiment_outlives_every_pass() {
     assert!(failed.chaos.is_some(), "ids that were begun are not forgotten");
     let active = failed.conditions.iter().find(|condition| condition.type_ == "ChaosActive").unwrap();
     assert_eq!((active.reason.as_str(), active.observed_generation), ("ChaosInjected", Some(2)));
+}
+
+#[test]
+fn a_region_that_blocks_keys_for_long_is_named_with_its_node() {
+    let (mut world, members) = (World::serving(), vec!["us-2".to_owned()]);
+    let regions = vec![RegionBlocker { name: "us".to_owned(), is_reachable: true, members, keys: 5, for_ms: 99_000 }];
+    world.node(0).reaping = Some(ReapStatus { keys_waiting: 5, regions, ..ReapStatus::default() });
+    assert_eq!(said(&world.plan(), "Reaping"), "False/MemberBlocks");
+    assert!(message(&world.plan(), "Reaping").ends_with("The region us must agree, but it waits for its node us-2."));
 }
 
 #[test]

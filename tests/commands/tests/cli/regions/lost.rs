@@ -37,6 +37,7 @@ fn a_lost_region_is_given_up_and_a_new_one_fills_and_the_old_one_is_refused() {
     put(&us, "sent", "yes", Some("eu"));
     put(&us, "deleted", "soon", Some("eu"));
     say(&us, "counter add -b carts hits 2 --wait-for eu --timeout 50s").ended(0);
+    let context = say(&us, "get -b carts sent -o json").ended(0).json()["context"].as_str().unwrap().to_owned();
     cut(&us, "eu");
     put(&us, "unsent", "lost", None);
     let (id, port, home) = (cluster_id(&us), us.base_port, address(&eu));
@@ -56,6 +57,9 @@ fn a_lost_region_is_given_up_and_a_new_one_fills_and_the_old_one_is_refused() {
     assert_eq!(held(&new), expected);
     assert_eq!(say(&new, "counter get -b carts hits").ended(0).text(), "2\n");
     follow(&give_up).shows(&["given up already"]);
+    // A client of the lost region still holds its context.
+    say(&new, "region wait eu").ended(0);
+    say(&new, &format!("put -b carts sent yes --context={context} --timeout 50s")).ended(0);
 
     let old = Up::start_in(disks, port);
     wait_until(&old, "refused");
