@@ -204,7 +204,7 @@ const REGIONS: &[(Bug, Invariant)] = &[
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 94] = [
+const SCRIPTED: [(Bug, Invariant, &str); 100] = [
     (Bug::ReadGoesBySetting, Invariant::LastWriteWins, "a_region_keeps_siblings_again_after_a_conflict_of_times"),
     (Bug::RedisReadWithoutOwner, Invariant::OwnersAnswer, "only_a_fallback_hears_a_read_of_a_shared_redis_key"),
     (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, "a_disk_is_lost_while_a_row_names_all_members"),
