@@ -17,11 +17,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const SEEDS: u64 = 5_000;
 
 /// The bugs, each with the invariant that catches it.
-const PLANTED: [(Bug, Invariant); 36] = [
+const PLANTED: &[(Bug, Invariant)] = &[
     (Bug::EffectBeforeSync, Invariant::NothingUnsyncedShows),
     (Bug::CoversUnseen, Invariant::AcknowledgedWritesStay),
     (Bug::LoneValue, Invariant::UnseenSiblingsStay),
-    (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue),
     (Bug::EpochSurvivesCrash, Invariant::OneDotOneValue),
     (Bug::HintDeletedUnchecked, Invariant::HintsGoHome),
     (Bug::AnswersCountedTwice, Invariant::HonestQuorums),
@@ -57,7 +56,7 @@ const PLANTED: [(Bug, Invariant); 36] = [
 ];
 
 /// The same under a leader.
-const LEADING: [(Bug, Invariant); 10] = [
+const LEADING: &[(Bug, Invariant)] = &[
     (Bug::LeaderSkipsWriteBack, Invariant::Linearizable),
     (Bug::OldLeaderObeyed, Invariant::Linearizable),
     (Bug::LeaderSkipsRewrite, Invariant::Linearizable),
@@ -71,7 +70,7 @@ const LEADING: [(Bug, Invariant); 10] = [
 ];
 
 /// The same for the bugs that show only while members change.
-const MOVING: [(Bug, Invariant); 26] = [
+const MOVING: &[(Bug, Invariant)] = &[
     (Bug::RowsNotCompared, Invariant::MembersKeepTheRules),
     (Bug::CopiedBeforeAdoption, Invariant::MembersKeepTheRules),
     (Bug::ReaderAloneCounts, Invariant::CopiesAreKept),
@@ -101,7 +100,7 @@ const MOVING: [(Bug, Invariant); 26] = [
 ];
 
 /// The same for the bugs of reaping.
-const REAPING: [(Bug, Invariant); 22] = [
+const REAPING: &[(Bug, Invariant)] = &[
     (Bug::OnlyReadersAsked, Invariant::NothingIsRevived),
     (Bug::GrantsWithHints, Invariant::NothingIsRevived),
     (Bug::GrantsWithOperations, Invariant::NothingIsRevived),
@@ -111,7 +110,6 @@ const REAPING: [(Bug, Invariant); 22] = [
     (Bug::ReaderNotCompared, Invariant::NothingIsRevived),
     (Bug::ExpiredDroppedAlone, Invariant::NothingIsRevived),
     (Bug::LeftoversKept, Invariant::NothingIsRevived),
-    (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules),
     (Bug::GrantsBeforeExpiry, Invariant::ReapingKeepsTheRules),
     (Bug::MarkForgotten, Invariant::ReapingKeepsTheRules),
     (Bug::JudgedTwice, Invariant::ReapingKeepsTheRules),
@@ -121,13 +119,11 @@ const REAPING: [(Bug, Invariant); 22] = [
     (Bug::FreeBeforeSync, Invariant::ReapingKeepsTheRules),
     (Bug::StampedWhenSent, Invariant::ReapingKeepsTheRules),
     (Bug::ExpiryWithoutTombstone, Invariant::Linearizable),
-    (Bug::BeatenValueOutlivesReap, Invariant::Linearizable),
-    (Bug::DedupRecordsEndWithTheirWriter, Invariant::RetriesAreRecognised),
     (Bug::ModeFromFlag, Invariant::ReapingKeepsTheRules),
 ];
 
 /// The same for the bugs that show only if disks are copied.
-const COPYING: [(Bug, Invariant); 4] = [
+const COPYING: &[(Bug, Invariant)] = &[
     (Bug::CopyFenced, Invariant::NoFalseFence),
     (Bug::CopyHeard, Invariant::NoFalseFence),
     (Bug::EpochsBeginAtOne, Invariant::AcknowledgedWritesStay),
@@ -135,7 +131,7 @@ const COPYING: [(Bug, Invariant); 4] = [
 ];
 
 /// The same for the bugs of maps and of last write wins.
-const MAPS: [(Bug, Invariant); 12] = [
+const MAPS: &[(Bug, Invariant)] = &[
     (Bug::PutDoesNotRead, Invariant::LastWriteWins),
     (Bug::ReadGoesBySetting, Invariant::LastWriteWins),
     (Bug::TimedHidesPlain, Invariant::ChangesStay),
@@ -151,7 +147,7 @@ const MAPS: [(Bug, Invariant); 12] = [
 ];
 
 /// The same for the bugs of Redis keys.
-const REDIS: [(Bug, Invariant); 10] = [
+const REDIS: &[(Bug, Invariant)] = &[
     (Bug::OneGenerationForEver, Invariant::ExpiriesAreKept),
     (Bug::LongestTtlWins, Invariant::ExpiriesAreKept),
     (Bug::ExpireWritesFields, Invariant::RemovedForGood),
@@ -165,22 +161,20 @@ const REDIS: [(Bug, Invariant); 10] = [
 ];
 
 /// The same for the bugs that need watchers, in clusters that reap.
-const WATCHING: [(Bug, Invariant); 3] = [
+const WATCHING: &[(Bug, Invariant)] = &[
     (Bug::NoDigest, Invariant::WatchesReportChanges),
     (Bug::BehindAnswersAtOnce, Invariant::WatchesReportChanges),
     (Bug::BehindNeverAnswers, Invariant::WatchersLearn),
 ];
 
 /// The same for the bugs that need damage, each with the kind of cluster that shows it.
-const DAMAGE: [(Bug, Invariant, Mode); 10] = [
+const DAMAGE: &[(Bug, Invariant, Mode)] = &[
     (Bug::DamageIsAbsent, Invariant::PromisesAreKept, Mode::Leaderless),
     (Bug::DamageIsAbsent, Invariant::Linearizable, Mode::Leader),
     (Bug::DamageShowsVersionBefore, Invariant::MonotonicReads, Mode::Leaderless),
     (Bug::DamageShowsVersionBefore, Invariant::Linearizable, Mode::Leader),
     (Bug::HealsFromOneOwner, Invariant::CopiesAreKept, Mode::Leaderless),
     (Bug::HealsFromOneOwner, Invariant::Linearizable, Mode::Leader),
-    (Bug::HealingForgetsOwnWrites, Invariant::CopiesAreKept, Mode::Leaderless),
-    (Bug::MergeKeepsEpoch, Invariant::OneDotOneValue, Mode::Leaderless),
     (Bug::GrantsWhileDamaged, Invariant::DamageHeals, Mode::Reaping),
     (Bug::PartPassesDamage, Invariant::CopiesAreKept, Mode::Members),
 ];
@@ -204,7 +198,7 @@ const REGIONS: &[(Bug, Invariant)] = &[
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 100] = [
+const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     (Bug::ReadGoesBySetting, Invariant::LastWriteWins, "a_region_keeps_siblings_again_after_a_conflict_of_times"),
     (Bug::RedisReadWithoutOwner, Invariant::OwnersAnswer, "only_a_fallback_hears_a_read_of_a_shared_redis_key"),
     (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, "a_disk_is_lost_while_a_row_names_all_members"),
@@ -390,6 +384,16 @@ const SICKNESS: &[(Bug, Invariant)] = &[
 const SICK_SCENES: &[(Bug, Invariant, &str)] = &[
     (Bug::TakeoverAsksNobody, Invariant::RepliesAreExact, "a_first_owner_fills_up_during_an_increment"),
     (Bug::TakeoverAsksNobody, Invariant::RepliesAreExact, "a_first_owner_gets_its_rows_back_during_an_increment"),
+    (Bug::HealingForgetsOwnWrites, Invariant::CopiesAreKept, "a_record_heals_while_its_put_collects_copies"),
+    (Bug::MergeKeepsEpoch, Invariant::OneDotOneValue, "a_writer_puts_again_after_a_merge"),
+    (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue, "a_writer_puts_again_after_its_key_was_reaped"),
+    (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules, "a_lost_node_returns_with_hints"),
+    (Bug::BeatenValueOutlivesReap, Invariant::Linearizable, "a_tombstone_has_beaten_the_value_of_an_old_leader"),
+    (
+        Bug::DedupRecordsEndWithTheirWriter,
+        Invariant::RetriesAreRecognised,
+        "a_fallback_confirms_the_retry_of_a_put_whose_writer_was_reaped",
+    ),
     (Bug::OldHealthReportHolds, Invariant::JobsStay, "an_old_report_of_health_arrives_late"),
     (Bug::HealthBesideOldRelease, Invariant::JobsStay, "a_first_owner_is_full_beside_an_old_release"),
     (Bug::StalledNodeKeepsClients, Invariant::JobsAreTakenOver, "a_stalled_node_sends_its_clients_away"),
@@ -418,22 +422,22 @@ impl Runs {
 fn all() -> impl Iterator<Item = (Bug, Invariant, Runs)> {
     let of = |mode| Options { mode, ..Options::default() };
     let lists: [(&[(Bug, Invariant)], Options); 10] = [
-        (&REAPING, of(Mode::Reaping)),
-        (&MOVING, of(Mode::Members)),
-        (&COPYING, of(Mode::Copies)),
-        (&PLANTED, of(Mode::Leaderless)),
-        (&LEADING, of(Mode::Leader)),
-        (&MAPS, of(Mode::Maps)),
-        (&REDIS, of(Mode::Redis)),
+        (REAPING, of(Mode::Reaping)),
+        (MOVING, of(Mode::Members)),
+        (COPYING, of(Mode::Copies)),
+        (PLANTED, of(Mode::Leaderless)),
+        (LEADING, of(Mode::Leader)),
+        (MAPS, of(Mode::Maps)),
+        (REDIS, of(Mode::Redis)),
         (SICKNESS, of(Mode::Sickness)),
         (REGIONS, of(Mode::Regions)),
-        (&WATCHING, Options { has_watches: true, ..of(Mode::Reaping) }),
+        (WATCHING, Options { has_watches: true, ..of(Mode::Reaping) }),
     ];
     let random = lists.into_iter().flat_map(|(list, it)| list.iter().map(move |&(bug, by)| (bug, by, Runs::Seeds(it))));
     random
         .chain(SICK_SCENES.iter().map(|&(bug, by, scene)| (bug, by, Runs::Scene(scene))))
-        .chain(DAMAGE.map(|(bug, by, mode)| (bug, by, Runs::Seeds(Options { has_damage: true, ..of(mode) }))))
-        .chain(SCRIPTED.map(|(bug, by, scene)| (bug, by, Runs::Scene(scene))))
+        .chain(DAMAGE.iter().map(move |&(bug, by, mode)| (bug, by, Runs::Seeds(Options { has_damage: true, ..of(mode) }))))
+        .chain(SCRIPTED.iter().map(|&(bug, by, scene)| (bug, by, Runs::Scene(scene))))
 }
 
 /// All bugs, or those whose names, invariants, modes or scenes contain the word in `ONLY`.

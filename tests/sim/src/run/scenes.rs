@@ -19,6 +19,7 @@ pub(super) use scenes;
 mod disks;
 mod reaping;
 mod timers;
+mod writers;
 
 fn all() -> impl Iterator<Item = &'static Scene> {
     let of_modes = [maps::scenes::SCENES, redis::scenes::SCENES, sickness::scenes::SCENES];
@@ -29,7 +30,11 @@ fn all() -> impl Iterator<Item = &'static Scene> {
         regions::scenes::levels::SCENES,
         regions::scenes::refills::SCENES,
     ];
-    of_modes.into_iter().chain(of_regions).chain([disks::SCENES, reaping::SCENES, timers::SCENES]).flatten()
+    of_modes
+        .into_iter()
+        .chain(of_regions)
+        .chain([disks::SCENES, reaping::SCENES, timers::SCENES, writers::SCENES])
+        .flatten()
 }
 
 /// The names of all scenes.
