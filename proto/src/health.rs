@@ -12,6 +12,7 @@ impl Health {
         match self {
             Health::Working => "working",
             Health::Recovering => "recovering",
+            Health::InMinority => "in_minority",
             Health::IndexFull => "index_full",
             Health::DiskFull => "disk_full",
             Health::CutOff => "cut_off",

@@ -184,8 +184,11 @@ pub async fn all_nodes(connector: &Connector, named: &[AdminEndpoint]) -> Vec<Ad
     let members = layout(&awake).await.map(|layout| layout.members).unwrap_or_default();
     for member in members {
         let is_known = |node: &AdminEndpoint| node.name == member.name || node.address == member.admin_address;
-        if !nodes.iter().any(is_known) {
-            nodes.push(AdminEndpoint::of(connector, &member));
+        match nodes.iter_mut().find(|node| is_known(node)) {
+            None => nodes.push(AdminEndpoint::of(connector, &member)),
+            // A node that has no status cannot tell its name.
+            Some(node) if node.name == node.address => node.name = member.name,
+            Some(_) => {}
         }
     }
     nodes.sort_by(|a, b| a.name.cmp(&b.name));

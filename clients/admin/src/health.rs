@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use driftkv_proto::Opening;
-use driftkv_proto::v1::{DigestsReply, DiskStatus, HintStatus, IndexStatus, Layout, StatusReply, StoreStatus};
+use driftkv_proto::v1::{DigestsReply, DiskStatus, Health, HintStatus, IndexStatus, Layout, StatusReply, StoreStatus};
 
 use crate::{Error, NodeState, Refusal, view};
 
@@ -28,6 +28,8 @@ pub enum Finding<'a> {
     KeysLost,
     /// The node cannot use its newest certificates or tokens, for this reason.
     CredentialsUnusable(&'a str),
+    /// The node reaches too few others for a quorum.
+    CutOff,
     /// The node does not reach the peer of this name.
     PeerUnreachable(&'a str),
     /// The node keeps hints for another one.
@@ -44,6 +46,7 @@ pub fn findings(status: &StatusReply) -> impl Iterator<Item = Finding<'_>> {
     let own = [
         status.disk.as_ref().filter(|disk| disk.is_full).map(Finding::DiskFull),
         index,
+        (status.health() == Health::CutOff).then_some(Finding::CutOff),
         status.store.as_ref().filter(|store| store.keys_damaged > 0).map(Finding::KeysDamaged),
         status.store.as_ref().is_some_and(|store| store.keys_lost > 0).then_some(Finding::KeysLost),
         problem.filter(|problem| !problem.is_empty()).map(Finding::CredentialsUnusable),

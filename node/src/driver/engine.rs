@@ -301,7 +301,7 @@ impl Engine {
         let (is_full, needed) = (self.node.admission().is_full(), self.node.admission().needed());
         self.volume.judged(is_full, needed);
         match (was_full, is_full) {
-            (false, true) => tracing::error!(free, needed, "the disk is full: puts are refused until more is free"),
+            (false, true) => tracing::error!(free, needed, "the disk is full: puts are passed on or refused"),
             (true, false) => tracing::info!(free, needed, "the disk has space again: puts are taken"),
             _ => {}
         }
@@ -324,7 +324,7 @@ impl Engine {
         let was_full = self.node.admission().index.status().is_full;
         self.node.look_at_index(bytes, limit);
         match (was_full, self.node.admission().index.status().is_full) {
-            (false, true) => tracing::error!(bytes, limit, "the index is full: puts of new keys are refused"),
+            (false, true) => tracing::error!(bytes, limit, "the index is full: new keys are passed on or refused"),
             (true, false) => tracing::info!(bytes, limit, "the index has room again: new keys are taken"),
             _ => {}
         }

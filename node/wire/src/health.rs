@@ -8,6 +8,7 @@ pub fn to_wire(health: Health) -> v1::Health {
     match health {
         Health::Working => v1::Health::Working,
         Health::Recovering => v1::Health::Recovering,
+        Health::InMinority => v1::Health::InMinority,
         Health::IndexFull => v1::Health::IndexFull,
         Health::DiskFull => v1::Health::DiskFull,
         Health::CutOff => v1::Health::CutOff,
@@ -20,6 +21,7 @@ pub(crate) fn report_from_wire(health: i32, changes: u64) -> HealthReport {
     let health = match v1::Health::try_from(health).unwrap_or(v1::Health::Stalled) {
         v1::Health::Working => Health::Working,
         v1::Health::Recovering => Health::Recovering,
+        v1::Health::InMinority => Health::InMinority,
         v1::Health::IndexFull => Health::IndexFull,
         v1::Health::DiskFull => Health::DiskFull,
         v1::Health::CutOff => Health::CutOff,

@@ -90,6 +90,8 @@ reasons! {
     DiskFull,
     /// The index of a node has nearly reached its limit of memory, so it refuses new keys.
     IndexFull,
+    /// All pods are ready, but a node reaches too few others for a quorum.
+    NodeCutOff,
     /// A node lacks the disk or the memory to convert the data of an earlier release. Nothing was changed.
     CannotConvert,
     /// Deleted or expired keys wait for their turn to be removed.

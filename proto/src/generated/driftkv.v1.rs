@@ -3561,14 +3561,16 @@ pub enum Health {
     Working = 0,
     /// it works, but was sick a moment ago
     Recovering = 1,
+    /// it reaches enough members for a quorum, but no majority
+    InMinority = 2,
     /// it reads, and passes writes on
-    IndexFull = 2,
+    IndexFull = 3,
     /// it reads, and passes writes on
-    DiskFull = 3,
+    DiskFull = 4,
     /// it reaches too few members for a quorum
-    CutOff = 4,
-    /// its disk ends no sync
-    Stalled = 5,
+    CutOff = 5,
+    /// its disk ends no sync in time
+    Stalled = 6,
 }
 impl Health {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3579,6 +3581,7 @@ impl Health {
         match self {
             Self::Working => "HEALTH_WORKING",
             Self::Recovering => "HEALTH_RECOVERING",
+            Self::InMinority => "HEALTH_IN_MINORITY",
             Self::IndexFull => "HEALTH_INDEX_FULL",
             Self::DiskFull => "HEALTH_DISK_FULL",
             Self::CutOff => "HEALTH_CUT_OFF",
@@ -3590,6 +3593,7 @@ impl Health {
         match value {
             "HEALTH_WORKING" => Some(Self::Working),
             "HEALTH_RECOVERING" => Some(Self::Recovering),
+            "HEALTH_IN_MINORITY" => Some(Self::InMinority),
             "HEALTH_INDEX_FULL" => Some(Self::IndexFull),
             "HEALTH_DISK_FULL" => Some(Self::DiskFull),
             "HEALTH_CUT_OFF" => Some(Self::CutOff),

@@ -59,6 +59,8 @@ pub const MACHINES_MAX: usize = 28;
 pub const DEAD_WRITERS_MAX: usize = 2;
 /// No context makes a record grow beyond so many writers. Honest clients never get there.
 pub const WRITERS_MAX: usize = 256;
+/// How long a node that was sick waits for its jobs, unless it has the default timers.
+pub const RECOVERY_MS: u64 = 1_000;
 /// The token of the bootstraps, which must succeed.
 const BOOTSTRAP: u64 = 0;
 
@@ -246,7 +248,7 @@ impl World {
         // Some requests live long enough to wait for the next leader.
         let is_patient = config.mode != Mode::Leaderless && self.seed.is_multiple_of(2);
         settings.timeout_ms = if is_patient { 3_000 } else { 600 };
-        (settings.stall_ms, settings.recovery_ms) = (720, 1_000);
+        (settings.stall_ms, settings.recovery_ms) = (720, RECOVERY_MS);
         settings.hint_interval_ms = 200;
         settings.probe_interval_ms = 60;
         settings.tree_interval_ms = self.tuning.tree_interval_ms;

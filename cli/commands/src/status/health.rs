@@ -2,7 +2,7 @@
 
 use driftkv_proto::v1::{Health, PeerStatus, StatusReply};
 
-/// One line for each node that is cut off, and for each full one that has a peer to turn to.
+/// One line for each node that lacks its peers, and for each full one that has a peer to turn to.
 pub fn lines(known: &[&StatusReply]) -> Vec<String> {
     let line = |status: &&StatusReply| {
         let name = &status.name;
@@ -12,8 +12,9 @@ pub fn lines(known: &[&StatusReply]) -> Vec<String> {
             Health::CutOff => Some(format!(
                 "{name} is cut off: it reaches too few nodes for a quorum; check that they run, and the network between their peer ports"
             )),
+            Health::InMinority => Some(format!("{name} reaches no majority of the nodes")),
             Health::DiskFull | Health::IndexFull if has_help => {
-                Some(format!("{name} passes the writes of its clients on to the other nodes, which have its jobs too"))
+                Some(format!("the other nodes store what {name} has no room for, so its clients notice nothing"))
             }
             _ => None,
         }

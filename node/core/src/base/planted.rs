@@ -488,6 +488,10 @@ pub enum Bug {
     TakeoverAsksNobody,
     /// A full leader goes on leading (Health).
     FullLeaderStays,
+    /// A disk is stalled only if a single sync takes too long (Health).
+    OnlyOneSyncCounts,
+    /// A node that reaches one other counts as working (Health).
+    MinorityUnnoticed,
     /// A leader with a slow disk answers heartbeats only after its syncs (Health).
     SlowLeaderReplaced,
     /// The first member that answers coordinates the moves (Health).

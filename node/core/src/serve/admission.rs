@@ -166,7 +166,8 @@ impl DiskAdmission {
     pub(crate) fn may_pass_on(&self, shared: &Shared, put: &Put) -> bool {
         let has_space = |node: &Incarnation| {
             let is_full = shared.monitor.reported(*node) >= Health::DiskFull || self.is_full_at(*node, shared.now());
-            *node != shared.me() && shared.is_present(*node) && !is_full
+            // The coordinator may reach a node that this one does not.
+            *node != shared.me() && !is_full && (shared.is_present(*node) || !shared.peers.is_down(*node))
         };
         let needed = if shared.leader().is_some() { shared.majority_of_members() } else { put.w as usize };
         takers(shared, put).filter(has_space).count() >= needed && !planted(Bug::FullNodeRefuses)

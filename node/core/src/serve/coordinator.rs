@@ -19,7 +19,7 @@ use crate::node::Node;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::quorum::Quorum;
 use crate::shared::Shared;
-use crate::shared::effect::{Failure, Health, Origin, Request};
+use crate::shared::effect::{Failure, Origin, Request};
 
 mod checks;
 mod forward;
@@ -111,18 +111,17 @@ fn route(shared: &Shared, admission: &DiskAdmission, origin: Origin, partition: 
     }
 }
 
-/// The one of `owners` that suits a put best. Nodes need not agree on this choice, so one that recovers is good enough.
+/// The one of `owners` that suits a put best.
 pub(crate) fn any_owner(
     shared: &Shared,
     admission: &DiskAdmission,
     partition: PartitionId,
     owners: impl Iterator<Item = Incarnation>,
 ) -> Option<Incarnation> {
-    let health = |owner| shared.health_of(owner).max(Health::Recovering);
     // An owner whose slot moves may be none when the put arrives.
     let moves = |owner| shared.moving(partition).iter().any(|slot| slot.names(owner));
     owners.min_by_key(|&owner| {
-        let health = Some(health(owner)).filter(|_| !planted(Bug::SickOwnerCoordinates));
+        let health = Some(shared.health_of(owner)).filter(|_| !planted(Bug::SickOwnerCoordinates));
         (health, owner != shared.me(), admission.is_full_at(owner, shared.now()), moves(owner))
     })
 }

@@ -33,20 +33,29 @@ pub enum Health {
     Working,
     /// It works, but was sick a moment ago.
     Recovering,
+    /// It reaches enough members for a quorum, but no majority. So it may lack the owners of some keys.
+    InMinority,
     /// It has no memory for new keys.
     IndexFull,
     /// It has no space for new values.
     DiskFull,
     /// It reaches too few members for a quorum.
     CutOff,
-    /// Its disk ends no sync.
+    /// Its disk ends no sync in time.
     Stalled,
 }
 
 impl Health {
     /// All of them.
-    pub const ALL: [Health; 6] =
-        [Health::Working, Health::Recovering, Health::IndexFull, Health::DiskFull, Health::CutOff, Health::Stalled];
+    pub const ALL: [Health; 7] = [
+        Health::Working,
+        Health::Recovering,
+        Health::InMinority,
+        Health::IndexFull,
+        Health::DiskFull,
+        Health::CutOff,
+        Health::Stalled,
+    ];
 
     /// Whether something keeps the node from working now.
     pub fn is_sick(self) -> bool {
@@ -79,10 +88,20 @@ pub(crate) struct HealthMonitor {
     is_ignored: bool,
     assessed_at: Option<Time>,
     heard_at: Time,
-    alone_since: Option<Time>,
-    /// The last synced commit while a newer one waits, and since when it has been the last.
-    syncing: Option<(CommitNo, Time)>,
+    /// Since when this node reaches no majority, and what that means for it now.
+    alone: Option<(Time, Health)>,
+    sync: Option<RunningSync>,
     sick_at: Option<Time>,
+}
+
+/// The disk is on its way from the commit `synced` to `newest`.
+#[derive(Clone, Copy, Debug)]
+struct RunningSync {
+    synced: CommitNo,
+    newest: CommitNo,
+    since: Time,
+    /// How long the sync before it has taken, if commits have waited through both.
+    last_ms: u64,
 }
 
 impl HealthMonitor {
@@ -157,25 +176,41 @@ impl Shared {
     }
 
     /// Notes the newest commit at the end of a batch.
-    pub(crate) fn watch_sync(&mut self, commit: CommitNo) {
+    pub(crate) fn watch_sync(&mut self, newest: CommitNo) {
+        let (synced, since) = (self.outbox.synced, self.now());
+        let first = || RunningSync { synced, newest, since, last_ms: 0 };
+        self.monitor.sync =
+            (newest > synced).then(|| RunningSync { newest, ..self.running_sync().unwrap_or_else(first) });
+    }
+
+    fn running_sync(&self) -> Option<RunningSync> {
         let (synced, now) = (self.outbox.synced, self.now());
-        let running = self.monitor.syncing.filter(|(last, _)| *last == synced || planted(Bug::SlowDiskIsStalled));
-        self.monitor.syncing = (commit > synced).then(|| (synced, running.map_or(now, |(_, since)| since)));
+        let sync = self.monitor.sync.filter(|sync| sync.newest > synced)?;
+        let next = RunningSync { synced, since: now, last_ms: sync.since.until(now), ..sync };
+        Some(if sync.synced == synced || planted(Bug::SlowDiskIsStalled) { sync } else { next })
     }
 
     /// For how long the running sync has lasted, or 0 without one.
     pub(crate) fn sync_wait_ms(&self) -> u64 {
-        let running = self.monitor.syncing.filter(|(last, _)| *last == self.outbox.synced);
-        running.map_or(0, |(_, since)| since.until(self.now()))
+        self.running_sync().map_or(0, |sync| sync.since.until(self.now()))
+    }
+
+    /// Under load, a write waits for two syncs. Those may take only a third longer than one, or it would time out.
+    fn is_disk_stalled(&self) -> bool {
+        let (wait_ms, stall_ms) = (self.sync_wait_ms(), self.settings.stall_ms);
+        let last_ms = self.running_sync().filter(|_| !planted(Bug::OnlyOneSyncCounts)).map_or(0, |sync| sync.last_ms);
+        wait_ms >= stall_ms || last_ms + wait_ms >= stall_ms / 3 * 4
     }
 
     /// Counts the peers. That costs too much for every batch, so ticks do it.
     pub(crate) fn watch_peers(&mut self) {
         let (now, is_ignored) = (self.now(), self.member_without(Feature::Health).is_some());
         let present = if self.monitor.heard_at.until(now) < SILENCE_MS { self.count_present() } else { 1 };
-        let is_alone = present < self.quorum() && !planted(Bug::CutOffUnnoticed);
+        let is_cut_off = present < self.quorum() && !planted(Bug::CutOffUnnoticed);
+        let is_alone = is_cut_off || (present < self.majority_of_members() && !planted(Bug::MinorityUnnoticed));
+        let health = if is_cut_off { Health::CutOff } else { Health::InMinority };
         let Shared { monitor, layout, .. } = self;
-        monitor.alone_since = is_alone.then(|| monitor.alone_since.unwrap_or(now));
+        monitor.alone = is_alone.then(|| (monitor.alone.map_or(now, |(since, _)| since), health));
         monitor.reports.retain(|peer, _| layout.as_ref().is_some_and(|layout| layout.member(*peer).is_some()));
         if monitor.is_ignored != is_ignored && !planted(Bug::HealthBesideOldRelease) {
             monitor.is_ignored = is_ignored;
@@ -186,23 +221,20 @@ impl Shared {
     /// Judges this node, and tells the members of a change. `of_space`: its health as far as disk and index decide it.
     pub(crate) fn assess_health(&mut self, of_space: Health) {
         if self.not_ready().is_some() {
+            // Its state says more. A node that has left while it was stalled must report that state again.
+            self.outbox.health.health = Health::Working;
             return;
         }
-        let mut is_stalled = self.sync_wait_ms() >= self.settings.stall_ms && !planted(Bug::StallUnnoticed);
+        let mut is_stalled = self.is_disk_stalled() && !planted(Bug::StallUnnoticed);
         let (now, Shared { monitor, settings, .. }) = (self.now(), &mut *self);
         // A process that stood still has lost its jobs without knowing it, and its disk had no chance to answer.
         if monitor.assessed_at.replace(now).is_some_and(|at| at.until(now) >= settings.stall_ms) {
-            (is_stalled, monitor.syncing, monitor.alone_since, monitor.heard_at) = (false, None, None, now);
+            (is_stalled, monitor.sync, monitor.alone, monitor.heard_at) = (false, None, None, now);
             monitor.sick_at = Some(now).filter(|_| !planted(Bug::PauseUnnoticed));
         }
         let has_lasted = |since: Time, ms: u64| since.until(now) >= ms;
-        let found = if is_stalled {
-            Health::Stalled
-        } else if monitor.alone_since.is_some_and(|at| has_lasted(at, ALONE_TIMEOUTS * settings.replica_timeout_ms)) {
-            Health::CutOff
-        } else {
-            of_space
-        };
+        let alone = monitor.alone.filter(|(since, _)| has_lasted(*since, ALONE_TIMEOUTS * settings.replica_timeout_ms));
+        let found = if is_stalled { Health::Stalled } else { alone.map_or(of_space, |(_, it)| it.max(of_space)) };
         monitor.sick_at.take_if(|at| has_lasted(*at, settings.recovery_ms) || planted(Bug::JobsReturnAtOnce));
         monitor.sick_at = found.is_sick().then_some(now).or(monitor.sick_at);
         let health = if monitor.sick_at.is_some() { found.max(Health::Recovering) } else { found };

@@ -102,6 +102,11 @@ impl Peers {
         self.peers.get(&peer).is_some_and(|peer| peer.is_linked && !is_silent(peer) && !is_rumoured(peer))
     }
 
+    /// Whether gossip says that no node reaches `peer`.
+    pub(crate) fn is_down(&self, peer: Incarnation) -> bool {
+        self.membership.as_ref().is_none_or(|it| matches!(it.rumour(peer), Rumour::Down | Rumour::Unknown))
+    }
+
     /// Whether `peer` is suspected by this node alone. It may only be slow, and still answer.
     pub(crate) fn may_be_slow(&self, peer: Incarnation) -> bool {
         self.peers.get(&peer).is_some_and(|peer| peer.is_linked && peer.is_suspect && !peer.is_down)

@@ -44,6 +44,9 @@ pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation
     if let Some(message) = full_indexes(inputs) {
         return draft("Degraded", true, Reason::IndexFull, message);
     }
+    if let Some(message) = cut_off(inputs).filter(|_| not_ready(inputs).is_none()) {
+        return draft("Degraded", true, Reason::NodeCutOff, message);
+    }
     let is_formed = matches!(formation, Formation::Formed) || was_formed(inputs);
     let has_set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_some();
     let is_excused = |ordinal| inputs.is_outsider(ordinal) || opening::progress(inputs, ordinal).is_some();
@@ -96,7 +99,7 @@ fn full_disks(inputs: &Inputs<'_>) -> Option<String> {
         Some(format!("{name} needs {needed} MiB of free space on its volume {volume}"))
     };
     let full: Vec<String> = diagnose(inputs).filter_map(full).collect();
-    (!full.is_empty()).then(|| format!("Puts are refused, because disks are almost full: {}.", full.join(", ")))
+    (!full.is_empty()).then(|| format!("Disks are almost full, so these nodes store no puts: {}.", full.join(", ")))
 }
 
 /// Names the nodes that refuse new keys for want of memory, if there are any.
@@ -108,8 +111,23 @@ fn full_indexes(inputs: &Inputs<'_>) -> Option<String> {
     };
     let full: Vec<String> = diagnose(inputs).filter_map(full).collect();
     let advice = "Raise the memory limit in spec.resources, add nodes, or delete keys.";
-    (!full.is_empty())
-        .then(|| format!("New keys are refused, because indexes are near their limits: {}. {advice}", full.join(", ")))
+    (!full.is_empty()).then(|| {
+        format!("Indexes are near their limits, so these nodes store no new keys: {}. {advice}", full.join(", "))
+    })
+}
+
+/// Names the nodes that have lost their peers, if there are any. An experiment may do that on purpose.
+fn cut_off(inputs: &Inputs<'_>) -> Option<String> {
+    let mut experiments = inputs.observed.nodes.values().flat_map(|node| &node.faults).flat_map(|it| &it.experiments);
+    let cut_off =
+        diagnose(inputs).filter(|(ordinal, finding)| *finding == Finding::CutOff && !inputs.is_outsider(*ordinal));
+    let names: Vec<String> = cut_off.map(|(ordinal, _)| inputs.names.node(ordinal)).collect();
+    (!names.is_empty() && experiments.all(|experiment| experiment.state != "active")).then(|| {
+        format!(
+            "Cut off from the other nodes: {}. Check the network and your NetworkPolicies for port 7401.",
+            names.join(", ")
+        )
+    })
 }
 
 /// The findings about all nodes, each with the ordinal of its pod.

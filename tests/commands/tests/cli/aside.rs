@@ -21,7 +21,7 @@ fn a_replacement_that_stalls_on_a_full_disk_names_the_folder_aside_and_its_size(
     stalled.reports(&["stopped waiting", &progress, "delete or move it to make room"]);
     site.driftkv("status").ended(0).shows(&[
         "n2 refuses puts",
-        "n2 passes the writes of its clients on",
+        "store what n2 has no room for",
         &format!("n2 keeps old data in {folder}"),
     ]);
     let bytes = site.driftkv("status -o json").json()["nodes"][2]["store"]["aside"][0]["bytes"].as_u64().unwrap();

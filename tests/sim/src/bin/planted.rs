@@ -376,6 +376,7 @@ const SICKNESS: &[(Bug, Invariant)] = &[
     (Bug::PauseUnnoticed, Invariant::JobsStay),
     (Bug::SlowDiskIsStalled, Invariant::JobsStay),
     (Bug::SlowLeaderReplaced, Invariant::JobsStay),
+    (Bug::OnlyOneSyncCounts, Invariant::JobsAreTakenOver),
     (Bug::SuspectLosesJobs, Invariant::JobsStay),
     (Bug::JobsReturnAtOnce, Invariant::JobsStay),
 ];
@@ -394,6 +395,8 @@ const SICK_SCENES: &[(Bug, Invariant, &str)] = &[
         Invariant::RetriesAreRecognised,
         "a_fallback_confirms_the_retry_of_a_put_whose_writer_was_reaped",
     ),
+    (Bug::MinorityUnnoticed, Invariant::JobsAreTakenOver, "an_owner_reaches_only_a_node_that_is_none"),
+    (Bug::TakeoverAsksNobody, Invariant::RepliesAreExact, "a_first_owner_has_recovered_during_an_increment"),
     (Bug::OldHealthReportHolds, Invariant::JobsStay, "an_old_report_of_health_arrives_late"),
     (Bug::HealthBesideOldRelease, Invariant::JobsStay, "a_first_owner_is_full_beside_an_old_release"),
     (Bug::StalledNodeKeepsClients, Invariant::JobsAreTakenOver, "a_stalled_node_sends_its_clients_away"),
@@ -436,7 +439,9 @@ fn all() -> impl Iterator<Item = (Bug, Invariant, Runs)> {
     let random = lists.into_iter().flat_map(|(list, it)| list.iter().map(move |&(bug, by)| (bug, by, Runs::Seeds(it))));
     random
         .chain(SICK_SCENES.iter().map(|&(bug, by, scene)| (bug, by, Runs::Scene(scene))))
-        .chain(DAMAGE.iter().map(move |&(bug, by, mode)| (bug, by, Runs::Seeds(Options { has_damage: true, ..of(mode) }))))
+        .chain(
+            DAMAGE.iter().map(move |&(bug, by, mode)| (bug, by, Runs::Seeds(Options { has_damage: true, ..of(mode) }))),
+        )
         .chain(SCRIPTED.iter().map(|&(bug, by, scene)| (bug, by, Runs::Scene(scene))))
 }
 

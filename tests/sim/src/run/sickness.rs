@@ -36,6 +36,8 @@ enum Sickness {
     Silent,
     /// It has one of the four above again and again.
     Relapsing,
+    /// Its syncs end, but too late for the writes that wait for two of them.
+    TooSlowDisk,
     SlowDisk,
     SlowLinks,
 }
@@ -60,12 +62,18 @@ pub fn run(seed: u64, options: Options) -> Outcome {
         trial.observe(SICK_MS);
         let (health, due) = (trial.stage.world.health(victim), sickness.health());
         let invariant = if sickness.is_slowness() { JobsStay } else { JobsAreTakenOver };
-        trial.stage.expect(invariant, health == due, &format!("n{victim} calls itself {due:?}, and not {health:?}"));
+        trial.stage.expect(
+            invariant,
+            due.contains(&health),
+            &format!("n{victim} calls itself {due:?}, and not {health:?}"),
+        );
     }
     let takeover_ms = trial.takeover_ms();
     let (limit_ms, holders) = (job.limit_ms(), std::mem::take(&mut trial.holders));
     let what = format!("{job:?} goes on within {limit_ms} ms of {sickness:?}, and that takes {takeover_ms} ms");
-    trial.stage.expect(JobsAreTakenOver, takeover_ms <= limit_ms || !Sickness::LASTING.contains(&sickness), &what);
+    trial.stage.expect(JobsAreTakenOver, takeover_ms <= limit_ms || sickness.is_slowness(), &what);
+    let has_failed = sickness.is_slowness() && trial.has_unknown_outcomes;
+    trial.stage.expect(JobsStay, !has_failed, &format!("{job:?} is only slower under {sickness:?}"));
     let moves_max = usize::from(!sickness.is_slowness());
     let what = format!("{job:?} moves at most {moves_max} times under {sickness:?}, and its nodes are {holders:?}");
     trial.stage.expect(JobsStay, holders.len() <= moves_max + 1, &what);
@@ -76,9 +84,11 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     outcome
 }
 
-/// A job that needs its very node is tried only with those sicknesses that must not stop it.
+/// A job that needs its very node is tried only with those sicknesses that must not stop it. No disk is too
+/// slow for a job without a timeout.
 fn pairs() -> impl Iterator<Item = (Job, Sickness)> {
     let all = Job::VARIANTS.iter().flat_map(|job| Sickness::VARIANTS.iter().map(|sickness| (*job, *sickness)));
+    let all = all.filter(|(job, sickness)| job.is_awaited() || *sickness != Sickness::TooSlowDisk);
     all.filter(|(job, sickness)| job.can_move() || *sickness == Sickness::Full)
 }
 
@@ -108,18 +118,20 @@ impl Sickness {
             Sickness::Stalled => world.stall_disk(node),
             Sickness::Silent => world.pause(node),
             Sickness::SlowDisk => world.slow_disk(node, 2 * delay_ms - 400),
+            Sickness::TooSlowDisk => world.slow_disk(node, 4 * delay_ms + 400),
             Sickness::SlowLinks => world.lag(node, delay_ms, |_| true),
             Sickness::Relapsing => unreachable!("each episode has one of the other sicknesses"),
         }
     }
 
-    /// What the node must report. A silent one cannot.
-    fn health(self) -> Health {
+    /// What the node may report. A silent one cannot.
+    fn health(self) -> &'static [Health] {
         match self {
-            Sickness::Full => Health::DiskFull,
-            Sickness::CutOff => Health::CutOff,
-            Sickness::Stalled => Health::Stalled,
-            Sickness::Silent | Sickness::Relapsing | Sickness::SlowDisk | Sickness::SlowLinks => Health::Working,
+            Sickness::Full => &[Health::DiskFull],
+            Sickness::CutOff => &[Health::CutOff],
+            Sickness::Stalled => &[Health::Stalled],
+            Sickness::TooSlowDisk => &[Health::Stalled, Health::Recovering],
+            Sickness::Silent | Sickness::Relapsing | Sickness::SlowDisk | Sickness::SlowLinks => &[Health::Working],
         }
     }
 }

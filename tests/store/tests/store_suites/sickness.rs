@@ -109,13 +109,18 @@ async fn leader(sickness: Sickness) {
     })
     .await;
     let began = sickness.begin(&cluster).await;
+    let leader = async || Some(cluster.nodes[1].status().await?.leadership?.name);
+    all_sets_succeed(&cluster, sickness).await;
+    eventually("another node leads", async || leader().await.filter(|name| name != "n0")).await;
     report("leader", sickness, all_sets_succeed(&cluster, sickness).await - began);
-    assert_ne!(cluster.nodes[1].status().await.unwrap().leadership.unwrap().name, "n0");
 }
 
 /// The sick node is the gateway of the other region, and the sender of a third of its own keys.
 async fn gateway_and_sender(sickness: Sickness) {
-    let mut clusters = [Cluster::start(Shape::of(3)).await, Cluster::start(Shape::of(1).replicated(1)).await];
+    let mut clusters = [
+        Cluster::start(Shape::of(3)).await,
+        Cluster::start(Shape::of(1).replicated(1).with("--read-quorum", "1").with("--write-quorum", "1")).await,
+    ];
     sickness.prepare(&mut clusters[0]).await;
     let link = regions::Link::declare_through_first_nodes(&clusters, BUCKET).await;
     regions::delivered(&clusters).await;

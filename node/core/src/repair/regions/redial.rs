@@ -11,7 +11,8 @@ use crate::shared::outbox::Release;
 
 /// So many attempts may follow each other at once. After that, there is one in each timeout.
 const BURST: u64 = 12;
-/// A new stream has so many round trips for its first answer, and half an interval more.
+/// A new stream has so many round trips for its first answer. A further part of an interval is for resolving
+/// the name, and grows with each attempt.
 const ROUND_TRIPS: u64 = 6;
 
 /// Closes the stream to a region. The next one may reach another gateway, which has tokens of its own.
@@ -24,23 +25,29 @@ pub(super) fn hang_up(shared: &mut Shared, name: &str) {
 
 /// Closes a stream that is of no use, and dials again at once if an attempt is left.
 pub(super) fn give_up(shared: &mut Shared, name: &str) {
-    if !try_another(shared, name) {
+    if !try_another(shared, name, BURST) {
         hang_up(shared, name);
     }
 }
 
-/// Replaces the stream if an attempt is left. Returns whether it is being replaced.
-pub(super) fn try_another(shared: &mut Shared, name: &str) -> bool {
+/// The gateway has refused states. Its whole region may do so, and half of the attempts are kept for clearer cases.
+pub(super) fn on_refusals(shared: &mut Shared, name: &str) {
+    try_another(shared, name, BURST / 2);
+}
+
+/// Replaces the stream if one of `burst` attempts is left. Returns whether it is being replaced.
+fn try_another(shared: &mut Shared, name: &str, burst: u64) -> bool {
     let (now, cost_ms, interval_ms) = (shared.now(), shared.region_timeout_ms(), shared.settings.region_interval_ms);
     // Without a greeting, nobody knows how long an answer takes.
     let Some(link) = shared.links.of.get_mut(name).filter(|link| link.greeting.is_some()) else { return false };
     let redial = &mut link.redial;
-    let is_spent = now.until(redial.paid_at) > (BURST - 1) * cost_ms && !planted(Bug::RedialsForEver);
+    let attempts = now.until(redial.paid_at).div_ceil(cost_ms);
+    let is_spent = attempts >= burst && !planted(Bug::RedialsForEver);
     if redial.is_closing || is_spent {
         return redial.is_closing;
     }
     (redial.is_closing, redial.paid_at) = (true, redial.paid_at.max(now).plus(cost_ms));
-    redial.answer_by = Some(now.plus(interval_ms / 2 + ROUND_TRIPS * link.round_trip_ms));
+    redial.answer_by = Some(now.plus(interval_ms * (attempts + 3) / BURST + ROUND_TRIPS * link.round_trip_ms));
     hang_up(shared, name);
     true
 }
@@ -51,7 +58,7 @@ pub(super) fn on_answer(shared: &mut Shared, name: &str, is_sick: bool) {
         link.redial.answer_by = None;
     }
     if is_sick && !planted(Bug::SickGatewayKept) {
-        try_another(shared, name);
+        try_another(shared, name, BURST);
     }
 }
 
@@ -65,6 +72,6 @@ pub(super) fn tick(shared: &mut Shared) {
         }
     }
     for name in silent.iter().filter(|_| !planted(Bug::SilentGatewayAwaited)) {
-        try_another(shared, name);
+        try_another(shared, name, BURST);
     }
 }

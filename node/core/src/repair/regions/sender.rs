@@ -242,7 +242,7 @@ impl Partner {
     ) {
         note_answer(shared, &self.name, op);
         let Some(call) = self.calls.open.remove(&op) else { return };
-        let (now, mut refused, mut rests) = (shared.now(), 0, 0);
+        let (now, mut refused, mut newly_refused, mut rests) = (shared.now(), 0, 0, 0);
         self.calls.in_flight = (self.calls.in_flight.0 - call.keys.len(), self.calls.in_flight.1 - call.bytes);
         self.calls.flow.on_answer(call.sent_at.until(now), call.bytes, shared.region_timeout_ms());
         self.calls.pace.on_answer(call.sent_at.until(now), call.bytes, shared.region_timeout_ms());
@@ -258,6 +258,7 @@ impl Partner {
                     refused += 1;
                     self.backlog.change(id, |pending| {
                         (pending.form, pending.rests) = (Form::Hash, (1 << pending.refusals) - 1);
+                        newly_refused += usize::from(pending.refusals < DOUBLINGS_MAX);
                         pending.refusals = DOUBLINGS_MAX.min(pending.refusals + 1);
                         rests = pending.rests.max(rests);
                     });
@@ -282,8 +283,8 @@ impl Partner {
             self.calls.problem = None;
         }
         // A gateway may not know that it is sick, and one of release 0.4.0 does not say so.
-        if refused * 2 > call.keys.len() && !planted(Bug::RefusingGatewayKept) {
-            redial::try_another(shared, &self.name);
+        if newly_refused * 2 > call.keys.len() && !planted(Bug::RefusingGatewayKept) {
+            redial::on_refusals(shared, &self.name);
         }
         if refused >= REFUSED_KEYS || (refused == call.keys.len() && call.bytes >= BATCH_BYTES) {
             self.calls.send_at = now.plus(shared.settings.region_interval_ms / 2);

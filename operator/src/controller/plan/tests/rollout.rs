@@ -217,3 +217,12 @@ fn a_full_index_is_reported_and_its_hints_do_not_hold_up_the_rollout_that_brings
     assert_eq!((replaced(&plan), said(&plan, "Degraded").as_str()), (Some("demo-2"), "True/IndexFull"));
     assert!(message(&plan, "Degraded").contains("demo-1 (512 MiB)"));
 }
+
+#[test]
+fn a_ready_node_that_is_cut_off_is_reported() {
+    let mut world = World::serving();
+    world.node(1).set_health(driftkv_proto::v1::Health::CutOff);
+    let plan = world.plan();
+    assert_eq!(said(&plan, "Degraded"), "True/NodeCutOff");
+    assert!(message(&plan, "Degraded").contains("nodes: demo-1."));
+}

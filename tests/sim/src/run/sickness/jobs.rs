@@ -43,7 +43,7 @@ impl Job {
     }
 
     /// Whether clients or regions wait for it. It then gets one write after the other, and otherwise one task.
-    fn is_awaited(self) -> bool {
+    pub fn is_awaited(self) -> bool {
         !matches!(self, Job::MoveCoordinator | Job::ReapCoordinator | Job::CopySource)
     }
 
@@ -66,8 +66,10 @@ pub struct Trial {
     pub victim: usize,
     /// Whether that node has clients too.
     pub asks_victim: bool,
-    /// The nodes that have had the job, in order.
+    /// The nodes that have had the job, in order. Each put chooses its coordinator anew, so those are not noted.
     pub holders: Vec<usize>,
+    /// Whether a write has ended with an unknown outcome.
+    pub has_unknown_outcomes: bool,
     job: Job,
     began: Option<Time>,
     write_at: Time,
@@ -101,7 +103,18 @@ impl Trial {
             Job::MoveCoordinator | Job::ReapCoordinator => world.members()[0],
         };
         let (began, write_at, open, disturbed_until) = Default::default();
-        Trial { stage, victim, asks_victim: false, holders: vec![victim], job, began, write_at, open, disturbed_until }
+        Trial {
+            stage,
+            victim,
+            asks_victim: false,
+            has_unknown_outcomes: false,
+            holders: vec![victim],
+            job,
+            began,
+            write_at,
+            open,
+            disturbed_until,
+        }
     }
 
     /// The victim falls sick now. A job for which nobody waits gets its task.
@@ -185,7 +198,8 @@ impl Trial {
     fn note_progress(&mut self) {
         let Stage { world, plain, .. } = &mut self.stage;
         for (token, outcome) in std::mem::take(&mut world.replies) {
-            if outcome.is_err() {
+            if let Err(failure) = outcome {
+                self.has_unknown_outcomes |= failure.maybe_applied();
                 let next_at = self.open.remove(&token).map_or(Time(0), |sent_at| sent_at.plus(WRITE_MS));
                 self.disturbed_until = self.disturbed_until.max(next_at);
             } else if !world.has_regions() {

@@ -11,11 +11,14 @@ use crate::invariants::redis::model::transaction;
 use crate::run::scenes::scenes;
 use crate::run::stage::Stage;
 use crate::world::network::Cut;
-use crate::world::{index, member};
+use crate::world::{RECOVERY_MS, index, member};
 
 scenes! {
     a_first_owner_fills_up_during_an_increment: Three,
     a_first_owner_gets_its_rows_back_during_an_increment: Three,
+    a_first_owner_has_recovered_during_an_increment: Three,
+    an_owner_reaches_only_a_node_that_is_none: PlainFive,
+    a_full_node_reaches_only_one_other: Three,
     an_old_report_of_health_arrives_late: Three,
     a_first_owner_is_full_beside_an_old_release: Three,
     a_node_with_a_full_index_passes_new_keys_on: Three,
@@ -88,6 +91,50 @@ fn a_first_owner_gets_its_rows_back_during_an_increment(stage: &mut Stage) {
         stage.world.fill_index(row[1], true);
         stage.wait(10);
     });
+}
+
+fn a_first_owner_has_recovered_during_an_increment(stage: &mut Stage) {
+    let row = row(stage);
+    run(stage, row[0], "INCRBY 1");
+    stage.world.fill_index(row[0], true);
+    stage.wait(10);
+    stage.world.fill_index(row[0], false);
+    let recovered_at = stage.world.now.plus(RECOVERY_MS);
+    stage.wait(100);
+    run(stage, row[1], "INCRBY 4");
+    stage.wait(stage.world.now.until(recovered_at) - 40);
+    increment_across(stage, (row[1], row[0]), |stage| {
+        stage.wait_until("it works", |stage| stage.world.health(row[0]) == Health::Working);
+    });
+}
+
+fn cut_apart(stage: &mut Stage, a: usize, b: usize) {
+    stage.world.cut(a, b, Cut::Broken);
+    stage.world.cut(b, a, Cut::Broken);
+}
+
+/// The two are a quorum by their number, but not one of owners.
+fn an_owner_reaches_only_a_node_that_is_none(stage: &mut Stage) {
+    let (owner, (_, bridge)) = (row(stage)[0], stage.roles());
+    (0..5).filter(|node| ![owner, bridge].contains(node)).for_each(|node| cut_apart(stage, owner, node));
+    stage.wait(500);
+    let put = Put { w: 2, ..stage.put() };
+    let outcome = stage.send(bridge, &put);
+    stage.expect(
+        JobsAreTakenOver,
+        matches!(outcome, Some(Ok(_))),
+        &format!("another owner takes the put: {outcome:?}"),
+    );
+}
+
+fn a_full_node_reaches_only_one_other(stage: &mut Stage) {
+    let row = row(stage);
+    stage.wait(3_000);
+    stage.world.leave_space(row[0], 0);
+    cut_apart(stage, row[0], row[2]);
+    stage.wait(5_000);
+    let outcome = run(stage, row[0], "SET v");
+    stage.expect(JobsAreTakenOver, matches!(outcome, Some(Ok(_))), &format!("that one takes the write: {outcome:?}"));
 }
 
 /// Who runs the transaction of a client of `node` at the first attempt.
