@@ -488,6 +488,8 @@ pub enum Bug {
     TakeoverAsksNobody,
     /// A full leader goes on leading (Health).
     FullLeaderStays,
+    /// A node loses its jobs as soon as gossip calls it dead (Health).
+    RumourTakesJobs,
     /// A disk is stalled only if a single sync takes too long (Health).
     OnlyOneSyncCounts,
     /// A node that reaches one other counts as working (Health).

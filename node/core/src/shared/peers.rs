@@ -47,6 +47,7 @@ struct Peer {
     is_suspect: bool,
     suspected_at: Time,
     is_down: bool,
+    rumoured_at: Time,
     missed_deadlines: u32,
     /// When it last answered a request of ours.
     answered_at: Time,
@@ -95,10 +96,15 @@ impl Peers {
         self.is_present(peer, now, 0)
     }
 
-    /// The same, but a suspicion counts only once it has lasted for `grace_ms`.
+    /// The same, but a suspicion counts only once it has lasted for `grace_ms`, and a rumour once a probe had its
+    /// time. A node that returns from a cut spreads that all others are dead.
     pub(crate) fn is_present(&self, peer: Incarnation, now: Time, grace_ms: u64) -> bool {
         let is_silent = |peer: &Peer| peer.is_suspect && peer.suspected_at.until(now) >= grace_ms;
-        let is_rumoured = |peer: &Peer| peer.is_down && peer.answered_at.until(now) > RUMOUR_DELAY_MS;
+        let is_rumoured = |peer: &Peer| {
+            let is_new =
+                peer.rumoured_at.until(now) < grace_ms.min(RUMOUR_DELAY_MS / 2) && !planted(Bug::RumourTakesJobs);
+            peer.is_down && !is_new && peer.answered_at.until(now) > RUMOUR_DELAY_MS
+        };
         self.peers.get(&peer).is_some_and(|peer| peer.is_linked && !is_silent(peer) && !is_rumoured(peer))
     }
 
@@ -234,7 +240,7 @@ impl Peers {
 
     fn set_rumour(&mut self, outbox: &mut Outbox, node: Incarnation, is_down: bool, event: Event) {
         if let Some(peer) = self.peers.get_mut(&node) {
-            peer.is_down = is_down;
+            (peer.is_down, peer.rumoured_at) = (is_down, outbox.now);
             outbox.observe(event);
         }
     }

@@ -377,6 +377,7 @@ const SICKNESS: &[(Bug, Invariant)] = &[
     (Bug::SlowDiskIsStalled, Invariant::JobsStay),
     (Bug::SlowLeaderReplaced, Invariant::JobsStay),
     (Bug::OnlyOneSyncCounts, Invariant::JobsAreTakenOver),
+    (Bug::RumourTakesJobs, Invariant::JobsStay),
     (Bug::SuspectLosesJobs, Invariant::JobsStay),
     (Bug::JobsReturnAtOnce, Invariant::JobsStay),
 ];

@@ -72,7 +72,8 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     let (limit_ms, holders) = (job.limit_ms(), std::mem::take(&mut trial.holders));
     let what = format!("{job:?} goes on within {limit_ms} ms of {sickness:?}, and that takes {takeover_ms} ms");
     trial.stage.expect(JobsAreTakenOver, takeover_ms <= limit_ms || sickness.is_slowness(), &what);
-    let has_failed = sickness.is_slowness() && trial.has_unknown_outcomes;
+    // Slow links may fail requests, because even a probe then misses the timeout of replicas.
+    let has_failed = sickness == Sickness::SlowDisk && trial.has_unknown_outcomes;
     trial.stage.expect(JobsStay, !has_failed, &format!("{job:?} is only slower under {sickness:?}"));
     let moves_max = usize::from(!sickness.is_slowness());
     let what = format!("{job:?} moves at most {moves_max} times under {sickness:?}, and its nodes are {holders:?}");

@@ -259,8 +259,12 @@ impl Node {
             let silent: Vec<Incarnation> = self.reachable_owners(partition).filter(is_silent).collect();
             silent.into_iter().for_each(|owner| self.shared.peers.suspect(&mut self.shared.outbox, owner));
         }
-        // Nobody may repeat a transaction, so its client is better off if it waits until gossip calls the owner dead.
-        if !self.shared.peers.is_reachable(to) && (is_retriable || !self.shared.peers.is_present(to, now, u64::MAX)) {
+        let is_gone = match is_retriable {
+            true => (probed.is_some() && !is_alive) || !self.shared.is_present(to),
+            // Nobody may repeat a transaction, so its client is better off if it waits until gossip calls the owner dead.
+            false => !self.shared.peers.is_present(to, now, u64::MAX),
+        };
+        if is_gone {
             return self.fail_forward(op, lost(needed, false));
         }
         if !is_alive {

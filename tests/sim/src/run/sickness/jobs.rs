@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_core::effect::{Intent, Put, Write};
+use driftkv_core::effect::{Failure, Intent, Put, Write};
 use driftkv_core::layout::{Duty, Edit, Order};
 use driftkv_core::message::{Message, Purpose, Relay, RelayKind};
 use driftkv_core::time::Time;
@@ -142,10 +142,12 @@ impl Trial {
     pub fn observe(&mut self, ms: u64) {
         for _ in 0..ms / LOOK_MS {
             if self.job.is_awaited() && self.stage.world.now >= self.write_at {
-                self.write();
+                self.write_at = self.stage.world.now.plus(WRITE_MS);
+                self.write(self.stage.world.now);
             }
             self.stage.wait(LOOK_MS);
             self.note_holders();
+            self.take_replies();
             self.note_progress();
         }
     }
@@ -165,7 +167,7 @@ impl Trial {
         *nodes.choose(&mut self.stage.world.rng).expect("one node is well")
     }
 
-    fn write(&mut self) {
+    fn write(&mut self, first_at: Time) {
         let (node, stage) = (self.client_node(), &mut self.stage);
         let token = if stage.world.has_regions() {
             let put = stage.shared.put(&stage.plain).with_intent(Intent::OverwriteAll);
@@ -176,8 +178,7 @@ impl Trial {
             stage.post(node, if self.job == Job::FirstOwner { &set } else { &put });
             stage.token
         };
-        self.open.insert(token, stage.world.now);
-        self.write_at = stage.world.now.plus(WRITE_MS);
+        self.open.insert(token, first_at);
     }
 
     fn note_holders(&mut self) {
@@ -195,17 +196,27 @@ impl Trial {
         self.holders.dedup();
     }
 
-    fn note_progress(&mut self) {
-        let Stage { world, plain, .. } = &mut self.stage;
-        for (token, outcome) in std::mem::take(&mut world.replies) {
-            if let Err(failure) = outcome {
-                self.has_unknown_outcomes |= failure.maybe_applied();
-                let next_at = self.open.remove(&token).map_or(Time(0), |sent_at| sent_at.plus(WRITE_MS));
-                self.disturbed_until = self.disturbed_until.max(next_at);
-            } else if !world.has_regions() {
-                self.open.remove(&token);
+    fn take_replies(&mut self) {
+        for (token, outcome) in std::mem::take(&mut self.stage.world.replies) {
+            // A write of a region stays open until it has crossed.
+            let has_ended = outcome.is_err() || !self.stage.world.has_regions();
+            let Some(first_at) = has_ended.then(|| self.open.remove(&token)).flatten() else { continue };
+            match outcome {
+                Ok(_) => {}
+                // The listener for Redis repeats these, and its client only waits.
+                Err(Failure::NotReady(_) | Failure::NotResponsible) if self.job == Job::FirstOwner => {
+                    self.write(first_at)
+                }
+                Err(failure) => {
+                    self.has_unknown_outcomes |= failure.maybe_applied();
+                    self.disturbed_until = self.disturbed_until.max(first_at.plus(WRITE_MS));
+                }
             }
         }
+    }
+
+    fn note_progress(&mut self) {
+        let Stage { world, plain, .. } = &self.stage;
         if world.has_regions() {
             let far = world.owners(1, plain).into_iter().find(|node| *node != self.victim).expect("one node is well");
             // The token of a write is one more than its number.
