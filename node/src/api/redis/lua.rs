@@ -4,9 +4,13 @@
 //! compiling, for many similar arguments, and for the few instructions that work on long strings.
 //! Invariant: a script that meets one of our limits ends with an `Err`, and core then drops its whole transaction.
 
+mod bit;
 mod budget;
+mod cjson;
+mod library;
 
 use std::rc::Rc;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
@@ -77,6 +81,17 @@ fn compile(lua: &Lua, text: &[u8]) -> mlua::Result<Function> {
     lua.load(text).set_name("@user_script").set_mode(ChunkMode::Text).into_function()
 }
 
+/// Compiling the sandbox takes longer than most scripts run, so only the first state does it.
+fn load_sandbox(lua: &Lua) -> mlua::Result<Function> {
+    static COMPILED: OnceLock<Vec<u8>> = OnceLock::new();
+    if let Some(compiled) = COMPILED.get() {
+        return lua.load(&compiled[..]).set_mode(ChunkMode::Binary).into_function();
+    }
+    let sandbox = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").into_function()?;
+    COMPILED.get_or_init(|| sandbox.dump(false));
+    Ok(sandbox)
+}
+
 fn run(
     lua: &Lua,
     script: &Script,
@@ -93,7 +108,8 @@ fn run(
             to_lua(lua, words_of(&words, count)?.map_or_else(|error| error, &mut *call), budget)
         })?;
         let sha1hex = lua.create_function(|_, text: LuaString| Ok(hex(sha1(&text.as_bytes()))))?;
-        let sandbox: Function = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").call((call, sha1hex))?;
+        let open = scope.create_function(|lua, name: String| library::open(lua, &name, budget))?;
+        let sandbox: Function = load_sandbox(lua)?.call((call, sha1hex, open, Value::NULL, NO_MEMORY))?;
         let budget = Rc::clone(budget);
         lua.set_hook(HookTriggers::new().every_nth_instruction(INSTRUCTIONS_UNCHECKED), move |_, _| {
             budget.spend(INSTRUCTIONS_UNCHECKED).map(|()| VmState::Continue).map_err(mlua::Error::runtime)
@@ -306,6 +322,58 @@ mod tests {
     }
 
     #[test]
+    fn no_protected_call_outlasts_a_budget_or_a_refusal() {
+        let sparse = "local t = {1, 2, 3, 4, 5} for i = 0, 27 do t[5 * 2^i] = 1 end";
+        for (body, limit) in [
+            ("while true do end", "instructions"),
+            ("local function f() while true do pcall(f) end end f()", "instructions"),
+            ("local function f() while true do xpcall(f, f) end end f()", "instructions"),
+            ("table.sort(ARGV)", "instructions"),
+            (&format!("{sparse} while true do table.foreachi(t, redis.log) end"), "instructions"),
+            ("return ('x'):rep(1e9)", "memory"),
+            ("local s, t = ('x'):rep(1e6), {} for i = 1, 99 do t[i] = s end cjson.encode(t)", "memory"),
+            ("cjson.decode('[' .. ('[1],'):rep(3e5) .. '1]')", "memory"),
+            ("local t = {} t[1] = t cjson.encode(t)", "127 levels"),
+            ("cjson.decode(('['):rep(1e4))", "127 levels"),
+            (r#"cjson.decode('"\255"')"#, "invalid UTF-8"),
+            (r#"cjson.decode('"\n"')"#, "control characters"),
+            ("cjson.decode('[1, 007]')", "not JSON"),
+            ("cjson.decode('[1e999]')", "not JSON"),
+            ("cjson.decode('0x1f')", "not JSON"),
+            ("cjson.decode('nan')", "not JSON"),
+            ("return cmsgpack", "cmsgpack"),
+            ("string.find('a', '%d')", "string.find with a pattern"),
+        ] {
+            for call in ["pcall(pcall, run)", "xpcall(run, type)", "xpcall(error, run)"] {
+                let why = limit_of(&format!("local function run() {body} end {call} return 1"));
+                assert!(why.contains(limit), "{call} of {body}: {why}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_run_sees_nothing_of_the_one_before_it() {
+        assert_eq!(eval("bit.bor, cjson.encode, table.maxn, string.find = nil"), Ok(Frame::Nil));
+        let all = "return cjson.encode({bit.bor(1, 2), table.maxn({1}), ('ab'):find('b')})";
+        assert_eq!(eval(all), Ok(Frame::Bulk("[3,1,2,2]".into())));
+    }
+
+    #[test]
+    fn libraries_count_towards_the_time() {
+        for text in [
+            "local s = ('a'):rep(2e6) local t = s:sub(1e6) .. 'b' while true do pcall(s.find, s, t, 1, true) end",
+            "local t = {1.5} for i = 1, 60 do t = {t, t} end pcall(cjson.encode, t)",
+            "local s, t = (' '):rep(2e6) .. 1, {} for i = 1, 7000 do t[i] = s end pcall(bit.bor, unpack(t))",
+        ] {
+            let ended = eval_with(text, Vec::new(), true);
+            assert!(
+                matches!(&ended, Err(Interrupt::Limit(why)) if why.contains("processor time")),
+                "{text}: {ended:?}"
+            );
+        }
+    }
+
+    #[test]
     fn slow_instructions_and_arguments_whose_hashes_collide_count_towards_the_time() {
         // Of 96 bytes, Lua hashes each fourth one from the end.
         let similar =
@@ -320,14 +388,14 @@ mod tests {
     fn a_script_reaches_nothing_that_escapes_its_budgets() {
         let sparse = "local t = {1, 2, 3, 4, 5} for i = 0, 28 do t[5 * 2^i] = 1 end";
         let globals =
-            "pcall xpcall load loadstring dofile require coroutine os io debug getfenv setmetatable newproxy _G";
+            "cmsgpack struct load loadstring dofile require coroutine os io debug getfenv setmetatable newproxy _G";
         let others = [
-            "return ('a'):find('a')".to_owned(),
+            "return ('a'):find('a*')".to_owned(),
             "return string.gsub('a', 'a', 'b')".to_owned(),
             "return redis.acl_check_cmd('get')".to_owned(),
             "x = 1".to_owned(),
             "KEYS = {}".to_owned(),
-            "table.foreach({}, type)".to_owned(),
+            "cjson.encode_max_depth(5)".to_owned(),
             "return unpack({}, -2^31, 2^31 - 1)".to_owned(),
             "table.insert({}, -2^31 + 1, 1)".to_owned(),
             "table.insert({}, '-2147483647', 1)".to_owned(),

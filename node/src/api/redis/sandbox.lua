@@ -1,14 +1,36 @@
 -- Makes the world of one script, and returns the function that runs it.
--- A script gets nothing that catches errors, loads code, or loops in C for as long as an argument says.
-local call, sha1hex = ...
-local error, select, type, find, rep, insert, remove, unpack =
-  error, select, type, string.find, string.rep, table.insert, table.remove, unpack
+-- A script gets nothing that loads code, catches the end of a budget, or loops in C for as long as an argument says.
+local call, sha1hex, open, null, no_memory = ...
+local error, next, pcall, select, type, unpack = error, next, pcall, select, type, unpack
+local find, rep, insert, remove, sort = string.find, string.rep, table.insert, table.remove, table.sort
 
 -- Ends the script at one of our limits. Unlike other errors, these take back what it has written.
 local has_met_limit = false
 local function exceed(why, level)
   has_met_limit = true
   error(why, level + 1)
+end
+
+-- Raises again what a script must not catch. Rust raises userdata, and only when a budget is used up.
+local function check_catchable(problem)
+  if has_met_limit or problem == no_memory or (type(problem) == "userdata" and problem ~= null) then
+    error(problem, 0)
+  end
+end
+
+-- Returns the results of a protected call, in which `handle` replaces an error.
+local function caught(handle, is_done, ...)
+  if is_done then return true, ... end
+  check_catchable((...))
+  local is_handled, result = pcall(handle, (...))
+  if is_handled then return false, result end
+  check_catchable(result)
+  return false, "error in error handling"
+end
+
+-- As in Valkey, `pcall` gives the error of a command as a string.
+local function text_of(problem)
+  return type(problem) == "table" and type(problem.err) == "string" and problem.err or problem
 end
 
 -- Returns a count or an index if it is small. A table with gaps can have a length of billions.
@@ -20,10 +42,6 @@ local function small(number)
   return number
 end
 
-local function missing(_, name)
-  exceed("the global '" .. tostring(name) .. "' does not exist in the scripts of driftkv", 2)
-end
-
 local function read_only(_, name)
   exceed("the scripts of driftkv cannot set the global '" .. tostring(name) .. "'; declare it as local", 2)
 end
@@ -32,12 +50,50 @@ local function refused(name)
   return function() exceed(name .. " is beyond the limit of driftkv", 2) end
 end
 
+-- Opens a library that is written in Rust. Its errors name the line of the caller at `level`.
+local function native(name, level)
+  local library = open(name)
+  for key, run in next, library do
+    library[key] = function(...)
+      local result, problem, is_limit = run({ ... }, select("#", ...))
+      if problem then (is_limit and exceed or error)(problem, level) end
+      return result
+    end
+  end
+  return library
+end
+
+local function missing(world, name)
+  if name ~= "bit" and name ~= "cjson" then
+    exceed("the global '" .. tostring(name) .. "' does not exist in the scripts of driftkv", 2)
+  end
+  local library = native(name, 2)
+  if name == "cjson" then
+    library.null, library._NAME, library._VERSION = null, "cjson", "2.1.0"
+    for _, setting in ipairs({
+      "new", "decode_invalid_numbers", "decode_max_depth", "encode_invalid_numbers", "encode_keep_buffer",
+      "encode_max_depth", "encode_number_precision", "encode_sparse_array",
+    }) do
+      library[setting] = refused("cjson." .. setting)
+    end
+  end
+  world[name] = library
+  return library
+end
+
 -- Strings find their methods in this very table.
-for _, name in ipairs({ "dump", "find", "gfind", "gmatch", "gsub", "match" }) do
+for _, name in ipairs({ "dump", "gfind", "gmatch", "gsub", "match" }) do
   string[name] = refused("string." .. name)
 end
 function string.rep(text, count)
   return text == "" and "" or rep(text, count)
+end
+local search
+function string.find(text, wanted, from, is_plain)
+  search = search or native("string", 3).find
+  local first = search(text, wanted, from, is_plain)
+  if not first then return nil end
+  return first, first + #(wanted .. "") - 1
 end
 
 local redis = {
@@ -71,15 +127,27 @@ math.randomseed = refused("math.randomseed")
 local world = {
   redis = redis, server = redis, string = string, math = math,
   assert = assert, error = error, ipairs = ipairs, next = next, pairs = pairs, rawequal = rawequal, rawget = rawget,
-  select = select, tonumber = tonumber, tostring = tostring, type = type,
+  rawset = rawset, select = select, tonumber = tonumber, tostring = tostring, type = type,
+  pcall = function(...) return caught(text_of, pcall(...)) end,
+  xpcall = function(run, handle) return caught(handle, pcall(run)) end,
   unpack = function(list, first, last) return unpack(list, small(first or 1), small(last or #list)) end,
   table = {
     concat = table.concat,
-    foreach = refused("table.foreach"),
-    foreachi = refused("table.foreachi"),
     getn = table.getn,
-    maxn = refused("table.maxn"),
-    sort = refused("table.sort"),
+    setn = table.setn,
+    -- Each step of these four runs some Lua, so the budgets count it.
+    foreach = function(list, visit) return table.foreach(list, function(key, value) return visit(key, value) end) end,
+    foreachi = function(list, visit) return table.foreachi(list, function(key, value) return visit(key, value) end) end,
+    sort = function(list, is_less)
+      sort(list, is_less == nil and function(a, b) return a < b end or function(a, b) return is_less(a, b) end)
+    end,
+    maxn = function(list)
+      local most = 0
+      for key in next, list do
+        if type(key) == "number" and key > most then most = key end
+      end
+      return most
+    end,
     insert = function(list, ...)
       small(#list)
       if select("#", ...) > 1 then small((...)) end

@@ -16,6 +16,9 @@ const INSTRUCTIONS_MAX: u32 = 100_000;
 const PROCESSOR_TIME_MAX: Duration = Duration::from_millis(100);
 /// How far a user may be ahead.
 const BURST: Duration = Duration::from_millis(100);
+/// A share is one of the wall clock. By processor time, scripts would never pause on a node that gets less than half a
+/// processor. But a process that stood still is charged at most so many times its processor time.
+const SLOWDOWN_MAX: u32 = 20;
 
 thread_local! {
     static PAUSES: RefCell<Pauses> = RefCell::default();
@@ -63,7 +66,7 @@ impl Budget {
 
     /// Charges the user, and returns the budget that was exceeded, if any.
     pub(super) fn end(&self, invocation: Invocation) -> Option<&'static str> {
-        let took = processor_time().saturating_sub(self.began.1);
+        let took = self.began.0.elapsed().min(processor_time().saturating_sub(self.began.1) * SLOWDOWN_MAX);
         PAUSES.with_borrow_mut(|pauses| pauses.charge(invocation.user, self.began.0, took));
         self.exceeded.get()
     }

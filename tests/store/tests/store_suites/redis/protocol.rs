@@ -123,7 +123,7 @@ async fn a_script_is_found_at_every_node_and_writes_nothing_beyond_its_budget() 
         ("redis.call('DEL', KEYS[1]) while true do end", "ERR not applied: the script is beyond the limit"),
         ("return redis.call('SET', 'other', 1)", "only the one key"),
         ("return redis.call('FLUSHALL')", "unknown command"),
-        ("local at = ('a'):find('a')", "user_script:1: string.find is beyond the limit"),
+        ("local at = ('a'):match('a')", "user_script:1: string.match is beyond the limit"),
     ] {
         let reply = first.call(&["EVAL", script, "1", "n"]).await.to_string();
         assert!(reply.contains(wanted), "{script}: {reply}");
