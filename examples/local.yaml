@@ -36,6 +36,7 @@ spec:
   # Not the default. It serves Redis clients, on port 7405 of this machine or 6379 of the Service.
   # These four kinds of commands are not always exact, so allow only those that you need.
   redis:
+    errorCodes: true
     databases:
     - {number: 0, bucket: redis, allow: [Counters, Conditions, Scripts, ManyKeys]}
 

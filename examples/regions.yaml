@@ -18,6 +18,7 @@ spec:
   - {name: carts, regions: [us]}
   - {name: redis, regions: [us]}
   redis:
+    errorCodes: true
     databases:
     # Counters add up across regions, but conditions and scripts see only their own. PerRegion accepts that.
     - {number: 0, bucket: redis, allow: [Counters, Conditions, Scripts, ManyKeys, PerRegion]}
@@ -39,6 +40,7 @@ spec:
   - {name: carts, regions: [eu]}
   - {name: redis, regions: [eu]}
   redis:
+    errorCodes: true
     databases:
     - {number: 0, bucket: redis, allow: [Counters, Conditions, Scripts, ManyKeys, PerRegion]}
     - {number: 1, bucket: locks, allow: [Conditions, Scripts]}

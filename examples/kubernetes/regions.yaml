@@ -18,8 +18,9 @@ spec:
   - {name: carts, regions: [us]}
   - {name: sessions, regions: [us]}
   redis:
+    errorCodes: true
     databases:
-    - {number: 0, bucket: sessions, allow: [Counters, Conditions, PerRegion]}
+    - {number: 0, bucket: sessions, allow: [Counters, Conditions, Scripts, ManyKeys, PerRegion]}
     - {number: 1, bucket: locks, allow: [Conditions, Scripts]}    # a lock holds in one region only
   templates:
     service:                              # kv.eu.example.com leads here, and only America may call

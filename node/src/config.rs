@@ -99,6 +99,8 @@ pub struct Config {
     pub buckets: Buckets,
     /// The databases of the Redis API.
     pub redis: Databases,
+    /// Whether the errors that Valkey would not have given begin with other words than `ERR`.
+    pub redis_error_codes: bool,
     /// The timeout of a request that sets none.
     pub request_timeout_ms: u32,
     /// The longest timeout that a request may set.

@@ -23,6 +23,7 @@ use crate::metrics::requests::Requests;
 use crate::store::disk::Written;
 
 mod redis;
+mod redis_errors;
 mod regions;
 mod requests;
 pub mod scrape;
@@ -151,6 +152,7 @@ struct Inner {
     watches_ended: Family<Labels<1>, Counter>,
     requests: Requests,
     redis: redis::RedisRefusals,
+    redis_errors: redis_errors::RedisErrors,
 }
 
 /// The metrics of one kind of operation.
@@ -192,6 +194,7 @@ impl Default for Inner {
             watches_ended: at_zero("result", &["changed", "unchanged", "cancelled"]),
             requests: Requests::default(),
             redis: Default::default(),
+            redis_errors: Default::default(),
             registry: Registry::default(),
             outcomes: outcomes.clone(),
         };
@@ -220,6 +223,8 @@ impl Default for Inner {
         registry.register("watches_ended", "Watches that have ended or were refused", inner.watches_ended.clone());
         let help = "Redis commands that their database does not allow";
         registry.register("redis_refusals", help, inner.redis.family.clone());
+        let help = "Redis commands that were refused, by the name of the command or the limit";
+        registry.register("redis_errors", help, inner.redis_errors.family.clone());
         Inner { registry, ..inner }
     }
 }
@@ -302,7 +307,12 @@ impl Metrics {
         self.0.watches_ended.get_or_create(&[("result", result)]).inc();
     }
 
-    /// The refusals of the Redis API.
+    /// All refusals of the Redis API, by name.
+    pub fn redis_errors(&self) -> &redis_errors::RedisErrors {
+        &self.0.redis_errors
+    }
+
+    /// Those for want of an allowance, by database.
     pub fn redis(&self) -> &redis::RedisRefusals {
         &self.0.redis
     }

@@ -27,6 +27,7 @@ mod ids;
 pub mod monitor;
 mod old;
 pub mod progress;
+pub mod redis_keys;
 pub mod restore;
 pub mod salvage;
 mod syncer;

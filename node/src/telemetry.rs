@@ -80,6 +80,7 @@ pub fn event(event: Event, name: impl Fn(Incarnation) -> String) {
         Event::TreeMismatch(partition) => {
             tracing::warn!(partition = partition.0, "a hash tree differed from its records and was rebuilt");
         }
+        Event::KeyNearLimit(limit) => tracing::warn!(limit, "a key is near a limit; `driftkv status` names it"),
         Event::MalformedMessage(peer) => tracing::warn!(peer = name(peer), "a message of the peer made no sense"),
         Event::RecordMerged(at) => {
             tracing::warn!(

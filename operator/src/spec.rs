@@ -371,6 +371,11 @@ impl KVClusterSpec {
         self.redis.as_ref().map(|redis| redis.databases.as_slice()).unwrap_or_default()
     }
 
+    /// Whether the errors of the Redis API have codes.
+    pub fn has_redis_error_codes(&self) -> bool {
+        self.redis.as_ref().is_some_and(|redis| redis.error_codes == Some(true))
+    }
+
     /// The mode, as a bootstrap names it.
     pub fn wire_mode(&self) -> v1::Mode {
         match (self.mode, self.unsafe_leadership) {

@@ -21,6 +21,7 @@ pub mod listen;
 mod opening;
 #[cfg(feature = "grpc")]
 pub mod peer;
+mod redis_errors;
 #[cfg(feature = "grpc")]
 pub mod security;
 mod state;

@@ -301,6 +301,20 @@ groups:
     annotations:
       summary: "Redis database {{ $labels.database }} of {{ $labels.namespace }}/{{ $labels.pod }} refuses commands that need {{ $labels.allowance }}"
       runbook_url: docs/troubleshooting.md#redis-commands-are-refused
+  - alert: DriftkvRedisCommandsFail
+    expr: sum by (namespace, pod, name) (increase(driftkv_redis_errors_total{reason=~"unsupported|limit"}[15m])) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} refuses Redis commands ({{ $labels.name }})"
+      runbook_url: docs/troubleshooting.md#redis-commands-fail
+  - alert: DriftkvKeyNearLimit
+    expr: max by (namespace, pod, limit) (driftkv_keys_near_limit) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "A key on {{ $labels.namespace }}/{{ $labels.pod }} has passed three quarters of {{ $labels.limit }}"
+      runbook_url: docs/troubleshooting.md#a-key-is-near-a-limit
   - alert: DriftkvFaultsActive
     expr: max by (namespace, pod, kind) (driftkv_faults_active) > 0
     for: 5m

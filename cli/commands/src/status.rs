@@ -241,7 +241,7 @@ fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> Stri
     for line in lines.concat().into_iter().chain(redis::refusals(&known)) {
         out += &format!("{}\n", paint.yellow(&wrapped(&line, width)));
     }
-    out
+    out + &redis::notices(paint, &known, width)
 }
 
 /// One line for each node that refuses puts for want of space.
@@ -409,7 +409,8 @@ fn node_json(status: &StatusReply) -> Value {
         "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold, "settings": status.settings,
         "reaping": status.reaping.as_ref().map(reaping::json), "index": index,
         "quotas": limits::quotas_json(status), "clients": limits::clients_json(status),
-        "redisRefusals": redis::refusals_json(status),
+        "redisRefusals": redis::refusals_json(status), "redisErrors": redis::errors_json(status),
+        "largeKeys": redis::large_keys_json(status),
         "store": status.store.as_ref().map(store::json),
         "levels": survey::levels_json(status), "clockOffsetsMs": survey::clocks_json(status),
         "security": status.security.as_ref().map(security::json),

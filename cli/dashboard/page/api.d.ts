@@ -357,6 +357,12 @@ export interface Node {
 
 export type Nothing = Record<string, never>;
 
+export interface Notice {
+  /** Whether an application has failed lately, or soon will. */
+  isUrgent: boolean;
+  text: string;
+}
+
 export type Op = "get" | "put" | "delete" | "mapGet" | "mapPut" | "mapAdd" | "mapRemove" | "mapDelete" | "redisGet";
 
 export interface Participant {
@@ -623,6 +629,8 @@ export interface Snapshot {
   load: Load | null;
   /** In the natural order of their names. */
   nodes: Node[];
+  /** What applications were refused, and which keys are near a limit. */
+  notices: Notice[];
   nowMs: number;
   /** The fault plans that are active. */
   plans: Plan[];

@@ -13,6 +13,7 @@ import { drawCharts, startCharts } from "./panels/charts.js";
 import { drawEvents } from "./panels/events.js";
 import { drawFaults, startFaults, takeNode } from "./panels/faults.js";
 import { drawHeader, startTheme } from "./panels/header.js";
+import { drawLimits } from "./panels/limits.js";
 import { drawLoad, startLoad } from "./panels/load.js";
 import { drawNodes } from "./panels/nodes.js";
 import { drawRegions } from "./panels/regions.js";
@@ -49,6 +50,7 @@ function draw() {
     drawNodes,
     drawReplicas,
     drawBuckets,
+    drawLimits,
     drawCharts,
     drawEvents,
   ];

@@ -19,8 +19,8 @@ pub use calls::{
 };
 pub use regions::{Backlog, Region, RegionState, SharedBucket};
 pub use snapshot::{
-    Band, Bucket, Disk, Duty, Event, Facts, Hints, Level, Load, Mode, Move, Node, Plan, PlannedFault, Point, Ring,
-    Sentence, Snapshot, Store,
+    Band, Bucket, Disk, Duty, Event, Facts, Hints, Level, Load, Mode, Move, Node, Notice, Plan, PlannedFault, Point,
+    Ring, Sentence, Snapshot, Store,
 };
 
 /// Why a call has failed.

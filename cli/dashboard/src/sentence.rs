@@ -13,7 +13,7 @@ use driftkv_user_io::shell::quoted;
 use crate::api::{Level, Sentence};
 use crate::phrases::{count, list, they};
 use crate::picture::{ClusterView, NO_ANSWER, WatchedNode};
-use crate::{plans, regions};
+use crate::{plans, regions, snapshot};
 
 mod region;
 mod survey;
@@ -63,7 +63,13 @@ pub fn of(picture: &ClusterView, differing: usize) -> Sentence {
         case.settings(),
         picture.is_awaited().then(asking),
     ];
-    findings.into_iter().flatten().rev().max_by_key(|sentence| sentence.level).unwrap_or_else(|| case.well())
+    findings
+        .into_iter()
+        .flatten()
+        .rev()
+        .max_by_key(|sentence| sentence.level)
+        .or_else(|| case.applications())
+        .unwrap_or_else(|| case.well())
 }
 
 pub fn say(level: Level, text: impl Into<String>) -> Sentence {
@@ -324,6 +330,13 @@ impl Case<'_> {
         let (flag, _) = by_flag(&members).into_iter().find(|(_, values)| values.len() > 1)?;
         let advice = "That is usual during a rolling update. Otherwise start all nodes with the same value.";
         Some(say(Level::Busy, format!("The nodes differ in their setting {flag}.")).advise(advice, STATUS))
+    }
+
+    /// This can last for days, so it is said only if nothing else is.
+    fn applications(&self) -> Option<Sentence> {
+        let text = "The nodes are well, but commands are refused or keys are near a limit.";
+        let is_urgent = snapshot::notices(self.picture).iter().any(|notice| notice.is_urgent);
+        is_urgent.then(|| say(Level::Warning, text).advise("The tab Limits names them.", STATUS))
     }
 
     fn well(&self) -> Sentence {

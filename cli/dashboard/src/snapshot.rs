@@ -1,11 +1,11 @@
 //! Turns a picture into the parts of a snapshot that the page draws.
 
 use driftkv_admin::health::is_apart;
-use driftkv_admin::{ring, view};
+use driftkv_admin::{applications, ring, view};
 use driftkv_proto::BUCKET_DEFAULT;
 use driftkv_proto::v1::{self, Layout, StatusReply};
 
-use crate::api::{Bucket, Disk, Duty, Facts, Hints, Mode, Move, Node, Plan, Ring, Store};
+use crate::api::{Bucket, Disk, Duty, Facts, Hints, Mode, Move, Node, Notice, Plan, Ring, Store};
 use crate::differences::Differences;
 use crate::picture::{ClusterView, Poll, WatchedNode};
 use crate::sentence::HEAL;
@@ -57,6 +57,11 @@ fn buckets(setting: &str) -> Vec<Bucket> {
     all.sort_by(|a, b| (a.name != BUCKET_DEFAULT, &a.name).cmp(&(b.name != BUCKET_DEFAULT, &b.name)));
     all.dedup_by(|a, b| a.name == b.name);
     all
+}
+
+pub fn notices(picture: &ClusterView) -> Vec<Notice> {
+    let notices = applications::notices(&Vec::from_iter(picture.answers()));
+    notices.into_iter().map(|it| Notice { text: it.text, is_urgent: it.is_urgent }).collect()
 }
 
 pub fn node(picture: &ClusterView, watched_node: &WatchedNode) -> Node {

@@ -101,6 +101,7 @@ impl Watcher {
             nodes: picture.nodes.iter().map(|node| snapshot::node(&picture, node)).collect(),
             ring: snapshot::ring(&picture, &state.differences),
             regions: regions::shown(&picture),
+            notices: snapshot::notices(&picture),
             plans: snapshot::plans(&picture, cluster),
             load,
             history: state.history.points.iter().cloned().collect(),

@@ -7,6 +7,7 @@
 //! - [`view`]: one look at the layout and its members, and changes of the layout
 //! - [`health`]: what the answers of nodes mean
 //! - [`clocks`] and [`reaping`]: whose clock differs, and for which regions deleted keys wait
+//! - [`applications`]: refused commands, and keys that are near a limit
 //! - [`settle`]: turns processes into a cluster
 //! - [`membership`]: who must join or leave
 //! - [`RecordKind`] and [`ring`]: where a key lives
@@ -17,6 +18,7 @@
 //! Invariants: nothing here prints, and no token lives in a global.
 //! Not here: finding the nodes, and advice for people (`cli`).
 
+pub mod applications;
 mod ask;
 pub mod buckets;
 pub mod clocks;

@@ -16,7 +16,19 @@ const LENGTH_MAX: i64 = 64 * 1024 * 1024;
 /// How deep arrays may lie in each other.
 const DEPTH_MAX: usize = 8;
 /// How the errors of driftkv and Valkey begin that prove that a write was not applied.
-const REFUSALS: [&str; 7] = ["ERR not applied", "OOM", "NOAUTH", "NOPERM", "WRONGTYPE", "READONLY", "NOREPLICAS"];
+const REFUSALS: [&str; 11] = [
+    "ERR not applied",
+    "UNAVAILABLE",
+    "LIMIT",
+    "NOTALLOWED",
+    "UNSUPPORTED",
+    "OOM",
+    "NOAUTH",
+    "NOPERM",
+    "WRONGTYPE",
+    "READONLY",
+    "NOREPLICAS",
+];
 
 /// The reply to one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,5 +214,7 @@ mod tests {
     fn only_known_errors_prove_that_nothing_was_written() {
         let errors = ["ERR not applied: no leader", "OOM full", "ERR outcome unknown: timeout", "ERR"];
         assert_eq!(errors.map(|message| Reply::Error(message.into()).is_refusal()), [true, true, false, false]);
+        let coded = ["UNAVAILABLE not applied: no leader", "UNCERTAIN outcome unknown: timeout"];
+        assert_eq!(coded.map(|message| Reply::Error(message.into()).is_refusal()), [true, false]);
     }
 }

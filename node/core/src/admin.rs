@@ -164,6 +164,7 @@ impl Node {
             regions: self.regions.status(&self.shared, &self.hints),
             survey: self.surveys.status(&self.shared),
             index: self.admission.index.status(),
+            large_keys: self.shared.large_keys(),
             quotas: self.quotas.usage(&self.shared),
             mark: self.shared.outbox.mark,
             restore_floor: self.reaping.restore_floor(),

@@ -9,6 +9,7 @@
 //! - `health`: who can work, and who gets a job
 //! - `features`: what the releases of the other members and regions can do
 //! - `learned`: what this node remembers of them on its disk
+//! - `large_keys`: which keys are near a limit
 //! - `links`: which other regions answer
 //! - `respond`, `pace`: how requests are answered, and how fast
 //! - `rows`, `forwarded`: by which row of the layout a request goes, and the bytes of a forwarded one
@@ -19,6 +20,7 @@ pub mod effect;
 mod features;
 pub(crate) mod forwarded;
 mod health;
+mod large_keys;
 pub(crate) mod learned;
 pub(crate) mod links;
 mod members;
@@ -45,6 +47,7 @@ use crate::placement::layout::{Layout, Leader};
 use crate::placement::ring::Ring;
 use effect::{BackupHold, Effect, Origin};
 use health::HealthMonitor;
+use large_keys::LargeKeys;
 use learned::Learned;
 use links::Links;
 use operation::Operation;
@@ -69,6 +72,7 @@ pub(crate) struct Shared {
     /// The commit that holds the boot count. Nothing leaves before it is synced.
     pub(crate) boot_commit: CommitNo,
     pub(crate) pace: Pace,
+    large_keys: LargeKeys,
     pub(crate) has_passed_fence: bool,
     /// Whether this node is shutting down, and takes no more requests.
     pub(crate) is_stopping: bool,
@@ -100,6 +104,7 @@ impl Shared {
             opened: Vec::new(),
             boot_commit: CommitNo(u64::MAX),
             pace: Pace::default(),
+            large_keys: LargeKeys::default(),
             has_passed_fence: false,
             is_stopping: false,
             hold: None,

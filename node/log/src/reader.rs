@@ -64,6 +64,11 @@ impl Reader {
         *lock(&self.0.stats)
     }
 
+    /// The same as [`crate::Log::label`].
+    pub fn label(&self, part: &[u8]) -> u32 {
+        self.0.indexer.label(part)
+    }
+
     /// Up to `limit` entries from `first` to `last`, both included.
     pub fn entries(&self, first: Id, last: Id, limit: usize) -> Vec<Entry> {
         let durable = lock(&self.0.durable);

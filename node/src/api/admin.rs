@@ -250,6 +250,7 @@ impl Admin for AdminApi {
                     requests: Some(self.handle.metrics().requests()),
                     store: Some(store::status(self.handle.monitor(), &status)),
                     clients: Some(self.handle.clients().status()),
+                    redis_errors: self.handle.metrics().redis_errors().status(),
                     redis_refusals: self.handle.metrics().redis().status(),
                     faults,
                     disk,

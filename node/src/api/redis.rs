@@ -6,6 +6,7 @@
 //!    `MULTI` block until its end (`block`).
 //! 3. A `batch` collects the commands that may overlap, as one transaction for each key.
 //! 4. `store` hands each to the engine, and repeats what certainly had no effect. `keyspace` lists and renames.
+//! 5. `errors` counts the refusals among the replies, and gives errors their codes.
 //!
 //! Invariants: a write whose outcome is unknown is never repeated. No error begins with `TRYAGAIN` or `LOADING`, because
 //! some clients then repeat a whole pipeline.
@@ -14,9 +15,12 @@
 mod batch;
 mod block;
 mod connection;
+mod errors;
+mod info;
 mod keyspace;
 pub mod lua;
 mod parser;
+mod script_queue;
 mod scripts;
 mod server_commands;
 mod session;
@@ -56,6 +60,10 @@ struct RedisApi {
     databases: Databases,
     identity: Arc<Identity>,
     scripts: Scripts,
+    script_queues: script_queue::ScriptQueues,
+    statistics: info::Statistics,
+    /// Whether the errors that Valkey would not have given begin with other words than `ERR`.
+    has_error_codes: bool,
     /// How long a command may take.
     timeout: Duration,
     reap_after: Duration,
@@ -94,6 +102,9 @@ impl Listener {
             databases: config.redis.clone(),
             identity,
             scripts,
+            script_queues: Default::default(),
+            statistics: Default::default(),
+            has_error_codes: config.redis_error_codes,
             timeout: Duration::from_millis(config.request_timeout_ms.into()),
             reap_after: Duration::from_millis(config.reap_after_ms),
             port: config.listen_redis.port(),

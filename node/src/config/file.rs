@@ -85,6 +85,7 @@ settings! {
     buckets: Vec<Declared>,
     #[serde(alias = "redis-database")]
     redis_databases: Vec<DeclaredDatabase>,
+    redis_error_codes: bool,
     reap_after: Span,
     pending_keys_max: u32,
     replica_timeout: Span,

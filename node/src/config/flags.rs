@@ -234,6 +234,12 @@ pub struct Flags {
     #[arg(long = "redis-database", env = "DRIFTKV_REDIS_DATABASE", help_heading = CLUSTER,
           value_name = "NUMBER,SETTING=VALUE", value_delimiter = ';')]
     pub redis_databases: Vec<DeclaredDatabase>,
+    /// Begin the Redis errors for outages, limits and refusals with codes such as `UNAVAILABLE`. Otherwise they begin
+    /// with `ERR`, which PHP takes for a missing key
+    #[arg(long, env = "DRIFTKV_REDIS_ERROR_CODES", help_heading = CLUSTER, action = ArgAction::Set,
+          value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = false)]
+    pub redis_error_codes: bool,
     /// How long a deleted or expired key is kept, so that retries of its puts are recognised. By default it
     /// is twice --request-timeout-max
     #[arg(long, env = "DRIFTKV_REAP_AFTER", help_heading = CLUSTER, value_name = "DURATION")]

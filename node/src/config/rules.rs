@@ -65,6 +65,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         cluster,
         buckets,
         redis,
+        redis_error_codes: flags.redis_error_codes,
         request_timeout_ms: milliseconds(flags.request_timeout),
         request_timeout_ms_max: milliseconds(flags.request_timeout_max),
         replica_timeout_ms: milliseconds(flags.replica_timeout).into(),

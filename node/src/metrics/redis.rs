@@ -22,9 +22,9 @@ impl RedisRefusals {
         self.counter(database, allowance);
     }
 
-    /// Counts one, and returns how many there are now.
-    pub fn refused(&self, database: u32, allowance: Allowance) -> u64 {
-        self.counter(database, allowance).inc() + 1
+    /// Counts one.
+    pub fn refused(&self, database: u32, allowance: Allowance) {
+        self.counter(database, allowance).inc();
     }
 
     /// The counts above 0.

@@ -108,6 +108,7 @@ impl Snapshot {
             register_index(&mut registry, status.index);
             register_damage(&mut registry, status);
             register_quotas(&mut registry, status);
+            register_large_keys(&mut registry, status);
             register_moves(&mut registry, status);
             register_reaping(&mut registry, status);
             register_survey(&mut registry, status);
@@ -154,6 +155,12 @@ fn register_quotas(registry: &mut Registry, status: &Status) {
     let fullest = Gauge::<f64, AtomicU64>::default();
     fullest.set(limits.filter_map(|(used, max)| Some(used as f64 / max?.max(1) as f64)).fold(0.0, f64::max));
     registry.register("quota_used_ratio", "How much of the fullest quota of a bucket or user is used", fullest);
+}
+
+fn register_large_keys(registry: &mut Registry, status: &Status) {
+    let near = |limit: &str| (limit.to_owned(), status.large_keys.iter().filter(|it| it.limit == limit).count() as u64);
+    let help = "Maps and Redis keys that have passed three quarters of a limit";
+    registry.register("keys_near_limit", help, family("limit", ["namesMax", "valueBytesMax"].map(near)));
 }
 
 fn register_index(registry: &mut Registry, index: IndexStatus) {

@@ -46,6 +46,7 @@ fn status() -> Status {
         moves: Default::default(),
         hold: None,
         quotas: Vec::new(),
+        large_keys: Vec::new(),
         mark: Default::default(),
         restore_floor: Default::default(),
         restoring: None,
@@ -103,6 +104,7 @@ fn used() -> Metrics {
     metrics.event(&Event::RecordMerged(7));
     metrics.synced(Written { records: 3, bytes: 300 }, Duration::from_millis(1));
     metrics.synced(Written::default(), Duration::from_millis(1));
+    metrics.redis_errors().record(driftkv_proto::v1::RedisErrorReason::Limit, "namesMax", 0, "");
     metrics.redis().refused(0, driftkv_core::redis::Allowance::Counters);
     metrics
 }

@@ -127,7 +127,7 @@ fn label_of(entry: &Entry) -> u64 {
     entry.id.print >> 32
 }
 
-fn entries(reader: &Reader) -> impl Iterator<Item = Entry> {
+pub(super) fn entries(reader: &Reader) -> impl Iterator<Item = Entry> {
     let mut next = Some(Id { keyspace: DATA, ..Id::default() });
     let step = move || {
         let entries = reader.entries(next?, Id::last_of(DATA), STEP_ENTRIES + 1);

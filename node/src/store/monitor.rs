@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 use driftkv_log::{Reader, Stats};
 
 use super::buckets::{Buckets, Count, largest_record_bytes};
+use super::redis_keys::{self, RedisKeys};
 use super::volume::bytes_in;
 
 /// A count is used again for so many times as long as it took. That bounds what watching costs.
@@ -105,6 +106,11 @@ impl Monitor {
         });
         let _ = tokio::time::timeout(LARGEST_TIMEOUT, search).await;
         self.0.largest_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Estimates the Redis keys in each of `buckets`. It blocks while it counts the index and reads a sample.
+    pub fn redis_keys(&self, buckets: &[&str], is_led: bool, wall_ms: u64) -> Vec<RedisKeys> {
+        self.0.store.get().map(|(_, reader)| redis_keys::estimate(reader, buckets, is_led, wall_ms)).unwrap_or_default()
     }
 
     /// The `limit` largest buckets. It blocks while it counts the index and reads their names.

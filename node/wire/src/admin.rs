@@ -6,7 +6,8 @@
 use bytes::Bytes;
 use driftkv_core::config::{KEY_BYTES_CEILING, Mode};
 use driftkv_core::effect::{
-    AdminRequest, BackupHold, DamagedKey, NodeState, PartitionDigest, Peeked, PeerStatus, Status, SurveyStatus,
+    AdminRequest, BackupHold, DamagedKey, LargeKey, NodeState, PartitionDigest, Peeked, PeerStatus, Status,
+    SurveyStatus,
 };
 use driftkv_core::id::{ClusterId, Incarnation, Key, PartitionId};
 use driftkv_core::layout::{Duty, Edit, Former, Layout, Member, Order, Restored, Slot};
@@ -267,6 +268,7 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
             bytes_max: status.index.bytes_max,
             is_full: status.index.is_full,
         }),
+        large_keys: status.large_keys.iter().map(large_key).collect(),
         quotas: status.quotas.iter().cloned().map(quota_usage).collect(),
         age: status.restoring.map(|_| copy_age(status.mark, status.restore_floor)),
         hold: status.hold.map(hold),
@@ -426,6 +428,11 @@ fn member_from_wire(member: v1::Member) -> Member {
         peer_address: member.peer_address,
         admin_address: member.admin_address,
     }
+}
+
+fn large_key(LargeKey { key, limit, used, max }: &LargeKey) -> v1::LargeKey {
+    let (bucket, limit) = (String::from_utf8_lossy(&key.bucket_name()).into_owned(), (*limit).to_owned());
+    v1::LargeKey { bucket, key: key.key().clone(), is_redis: key.is_redis(), limit, used: *used, max: *max }
 }
 
 fn quota_usage(QuotaUsage { name, is_user, quota, keys, bytes }: QuotaUsage) -> v1::QuotaUsage {

@@ -25,6 +25,11 @@ pub struct RedisSpec {
             .message("redis.databases has a bucket twice, but each database needs one of its own"))
     )]
     pub databases: Vec<DatabaseSpec>,
+    /// Whether the errors for outages, limits and refusals begin with codes such as `UNAVAILABLE`. Otherwise they begin
+    /// with `ERR`, which PHP takes for a missing key. Set it unless your programs look for `ERR`.
+    /// Nodes before 0.5.0 ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_codes: Option<bool>,
 }
 
 /// One database of the Redis API.

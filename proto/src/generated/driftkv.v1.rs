@@ -2728,6 +2728,11 @@ pub struct StatusReply {
     /// missing: the node runs a release before 0.5.0
     #[prost(message, optional, tag = "51")]
     pub survey: ::core::option::Option<SurveyStatus>,
+    #[prost(message, repeated, tag = "52")]
+    pub redis_errors: ::prost::alloc::vec::Vec<RedisErrors>,
+    /// the fullest 16 of those that were written since the process started
+    #[prost(message, repeated, tag = "53")]
+    pub large_keys: ::prost::alloc::vec::Vec<LargeKey>,
     /// the name of this region; empty: it has none
     #[prost(string, tag = "42")]
     pub region: ::prost::alloc::string::String,
@@ -2829,6 +2834,37 @@ pub struct RegionReport {
     pub progress: ::core::option::Option<RegionProgress>,
     #[prost(uint64, tag = "2")]
     pub age_ms: u64,
+}
+/// How often the Redis API of a node has refused one thing since its start.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RedisErrors {
+    #[prost(enumeration = "RedisErrorReason", tag = "1")]
+    pub reason: i32,
+    /// a command such as "LPUSH", a part of Lua, or a limit such as "namesMax"
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub count: u64,
+    /// of the last one
+    #[prost(uint64, tag = "4")]
+    pub age_ms: u64,
+}
+/// A map or a Redis key that has passed three quarters of a limit.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LargeKey {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "3")]
+    pub is_redis: bool,
+    /// "namesMax" or "valueBytesMax"
+    #[prost(string, tag = "4")]
+    pub limit: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub used: u64,
+    #[prost(uint64, tag = "6")]
+    pub max: u64,
 }
 /// The commands that the Redis API of a node has refused since its start, because a database does not allow them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3549,6 +3585,48 @@ impl Duty {
             "DUTY_OWN" => Some(Self::Own),
             "DUTY_DRAIN" => Some(Self::Drain),
             "DUTY_LEAVE" => Some(Self::Leave),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RedisErrorReason {
+    Unspecified = 0,
+    /// Valkey has it, and driftkv does not
+    Unsupported = 1,
+    Limit = 2,
+    /// its database does not allow the command
+    Allowance = 3,
+    /// clients send it to learn what a server has
+    Probe = 4,
+    /// Valkey does not know it either
+    Unknown = 5,
+}
+impl RedisErrorReason {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REDIS_ERROR_REASON_UNSPECIFIED",
+            Self::Unsupported => "REDIS_ERROR_REASON_UNSUPPORTED",
+            Self::Limit => "REDIS_ERROR_REASON_LIMIT",
+            Self::Allowance => "REDIS_ERROR_REASON_ALLOWANCE",
+            Self::Probe => "REDIS_ERROR_REASON_PROBE",
+            Self::Unknown => "REDIS_ERROR_REASON_UNKNOWN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REDIS_ERROR_REASON_UNSPECIFIED" => Some(Self::Unspecified),
+            "REDIS_ERROR_REASON_UNSUPPORTED" => Some(Self::Unsupported),
+            "REDIS_ERROR_REASON_LIMIT" => Some(Self::Limit),
+            "REDIS_ERROR_REASON_ALLOWANCE" => Some(Self::Allowance),
+            "REDIS_ERROR_REASON_PROBE" => Some(Self::Probe),
+            "REDIS_ERROR_REASON_UNKNOWN" => Some(Self::Unknown),
             _ => None,
         }
     }

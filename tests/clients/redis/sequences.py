@@ -47,7 +47,7 @@ MANY_KEYS = """
     MGET <key> [<key>] [<key>]; MSET <key> <value> [<key>_<value>] [<key>_<value>]
     DEL <key> <key> [<key>]; UNLINK <key> <key>; EXISTS <key> <key> [<key>]
 """
-NO_KEY = "PING [<value>]; ECHO <value>; TIME; UNWATCH"
+NO_KEY = "PING [<value>]; ECHO <value>; TIME; UNWATCH; READONLY|READWRITE"
 OUTSIDE_BLOCKS = """
     RENAME <key> <key>; RENAME <key> <key>; RENAME <key> <key>; KEYS <pattern>; DBSIZE
     FLUSHDB [SYNC|ASYNC|NOW]; SELECT <database>; HELLO [2|3|3|4|x]; HELLO 2|3 SETNAME <client>
@@ -163,7 +163,7 @@ class Maker:
             command("EVAL", "return #KEYS", 2, one, other),
             command("EVAL", "return redis.call('GET', ARGV[1])", 1, one, other),
             command("EVAL", "return redis.call('DBSIZE')", 1, one),
-            command("EVAL", "return cjson.encode(1)", 1, one),
+            command("EVAL", "return cmsgpack.pack(1)", 1, one),
             command("SADD", one, *range(1001)),
             command("SET", one, bytes(2**20 + 1)),
             command("WATCH", one, other),

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -35,11 +36,17 @@ def valkey(folder: Path, *options: str) -> Iterator[int]:
 def nodes(folder: Path, allow: Mapping[int, list[str]], **spec: object) -> Iterator[list[int]]:
     """Runs three nodes with these databases, whose buckets are db0 and so on. Gives Redis ports."""
     databases = [{"number": at, "bucket": f"db{at}", "allow": it} for at, it in allow.items()]
+    redis = {"errorCodes": True, "databases": databases}
     # A listing asks for each partition.
-    spec = {"replicas": 3, "partitions": 8, "redis": {"databases": databases}} | spec
+    spec = {"replicas": 3, "partitions": 8, "redis": redis} | spec
     head = {"apiVersion": "driftkv.io/v1alpha1", "kind": "KVCluster", "metadata": {"name": "demo"}}
     with claimed_ports() as base, cluster(json.dumps(head | {"spec": spec}), folder, base):
         yield [base + 10 * node + REDIS_OFFSET for node in range(3)]
+
+
+def node_pid(port: int) -> int:
+    """The process that serves this Redis port."""
+    return int(re.findall(r"process_id:(\d+)", cli("-p", str(port), "INFO", "server"))[0])
 
 
 def refusals(ports: list[int], database: int) -> int:

@@ -17,6 +17,8 @@ pub struct Snapshot {
     pub ring: Option<Ring>,
     /// The other regions, in the order of their names.
     pub regions: Vec<Region>,
+    /// What applications were refused, and which keys are near a limit.
+    pub notices: Vec<Notice>,
     /// The fault plans that are active.
     pub plans: Vec<Plan>,
     /// The load that runs, or the last one.
@@ -90,6 +92,15 @@ pub struct Sentence {
     pub text: String,
     pub advice: Option<String>,
     pub command: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Notice {
+    pub text: String,
+    /// Whether an application has failed lately, or soon will.
+    pub is_urgent: bool,
 }
 
 /// If `isAnswering` is false, the other fields are what the node said last, `ageMs` ago.

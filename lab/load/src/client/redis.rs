@@ -91,7 +91,7 @@ fn answer(reply: Reply, is_write: bool) -> Result<Answer, Failed> {
                 status: if is_write && !is_refusal { Status::Info } else { Status::Fail },
                 name: if is_refusal { "refused" } else { "error_reply" },
                 is_censored: !is_refusal,
-                is_retriable: message.starts_with("ERR not applied"),
+                is_retriable: message.starts_with("ERR not applied") || message.starts_with("UNAVAILABLE"),
                 is_overdue: false,
                 message: one_line(&message),
                 replicas: None,

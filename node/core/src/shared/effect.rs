@@ -19,6 +19,7 @@ use crate::base::quota::QuotaUsage;
 use crate::base::time::Time;
 use crate::data::held::Held;
 use crate::placement::layout::{Layout, Leader, Order, Restored};
+pub use crate::shared::large_keys::LargeKey;
 use crate::shared::message::{Class, Envelope, Mark};
 pub use admin::{BackupHold, Blocker, DamagedKey, Filter, List, Listed, MoveStatus, ReapStatus, Shown};
 pub use admin::{RegionBlocker, SurveyStatus};
@@ -238,6 +239,8 @@ pub struct Status {
     pub survey: SurveyStatus,
     pub index: IndexStatus,
     pub quotas: Vec<QuotaUsage>,
+    /// The fullest of the keys that are near a limit.
+    pub large_keys: Vec<LargeKey>,
     /// The last round of reaping, and the lowest mark of a copy that may be restored together with this disk.
     pub mark: Mark,
     pub restore_floor: Mark,

@@ -118,6 +118,9 @@ pub fn shared_settings(config: &Config) -> BTreeMap<String, String> {
         ("--default-ttl", default_ttl.unwrap_or_default()),
         ("--reap-after", duration::written(config.reap_after_ms)),
     ];
+    if !config.redis.is_empty() {
+        settings.push(("--redis-error-codes", config.redis_error_codes.to_string()));
+    }
     // A leader asks a majority, whatever these say.
     if cluster.mode == Mode::Leaderless {
         settings.extend([

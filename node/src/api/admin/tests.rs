@@ -173,6 +173,7 @@ async fn status_layout_and_digest_come_from_the_engine() {
             moves: Default::default(),
             hold: None,
             quotas: Vec::new(),
+            large_keys: Vec::new(),
             mark: Default::default(),
             restore_floor: Default::default(),
             restoring: None,

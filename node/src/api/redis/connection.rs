@@ -15,6 +15,7 @@ use tonic::transport::server::Connected;
 
 use super::batch::Batch;
 use super::block::Block;
+use super::keyspace::SPRING_ADVICE;
 use super::parser::{Parser, ProtocolError};
 use super::session::Session;
 use super::{RedisApi, is_set, writer};
@@ -57,7 +58,10 @@ pub(super) async fn serve(api: Arc<RedisApi>, stream: Connection, stop: watch::R
     let (client, session) = (info.client.clone(), Session::new(api, info));
     let (batch, input, output, backlog, is_overrun) = Default::default();
     let mut served = Served { reader, writer, client, session, batch, input, output, backlog, is_overrun };
-    if served.run(stop).await.is_ok() {
+    served.session.api.statistics.connections.inc();
+    let ended = served.run(stop).await;
+    served.session.api.statistics.connections.dec();
+    if ended.is_ok() {
         drop(tokio::time::timeout(LINGER, served.close()).await);
     }
 }
@@ -83,6 +87,7 @@ impl Served {
                 () = &mut overdue, if is_in_transaction => return Ok(()),
                 count = self.reader.read_buf(&mut self.input) => count?,
             };
+            self.session.api.statistics.input_bytes.inc_by(received as u64);
             if received == 0 || !self.answer_all(&mut parser, &stop).await? {
                 return Ok(());
             }
@@ -111,11 +116,16 @@ impl Served {
                 }
                 // Closing would send the rest of the transaction to a new connection, as after a stop.
                 Err(ProtocolError::TooLarge(..)) if self.session.is_in_transaction() => parser.skip_request(),
+                // Lettuce would send it again on each new connection, and never show the advice.
+                Err(ProtocolError::TooLarge(..)) if parser.is_delete() && !self.session.is_stranger() => {
+                    parser.skip_request()
+                }
                 // Lettuce expects no reply before it has written the whole request.
                 Err(error @ ProtocolError::Skipped(..)) => {
                     self.run_batch().await?;
                     self.session.block.iter_mut().for_each(Block::spoil);
-                    self.reply(&Frame::error(error)).await?;
+                    let advice = if parser.is_delete() { format!(". {SPRING_ADVICE}") } else { String::new() };
+                    self.reply(Frame::error(format!("{error}{advice}"))).await?;
                 }
                 Err(error) => break error.to_string(),
             }
@@ -134,11 +144,12 @@ impl Served {
         };
         self.run_batch().await?;
         let refusal = Frame::error(format_args!("Protocol error: {why}"));
-        self.reply(&refusal).await?;
+        self.reply(refusal).await?;
         self.flush().await.map(|()| false)
     }
 
     async fn take(&mut self, words: Vec<Bytes>) -> io::Result<()> {
+        self.session.api.statistics.commands.inc();
         match self.session.plan(words) {
             Ok(call) => {
                 if !self.batch.takes(&call, self.session.overlaps_keys()) {
@@ -150,7 +161,7 @@ impl Served {
             Err(words) => {
                 self.run_batch().await?;
                 let reply = self.session.answer(words).await;
-                self.reply(&reply).await
+                self.reply(reply).await
             }
         }
     }
@@ -161,13 +172,14 @@ impl Served {
         }
         let (replies, _reserved) = self.batch.run(self.session.store().ok()).await;
         for reply in replies {
-            self.reply(&reply).await?;
+            self.reply(reply).await?;
         }
         Ok(())
     }
 
-    async fn reply(&mut self, reply: &Frame) -> io::Result<()> {
-        writer::write(&mut self.output, reply, self.session.protocol);
+    async fn reply(&mut self, mut reply: Frame) -> io::Result<()> {
+        self.session.report_errors(&mut reply);
+        writer::write(&mut self.output, &reply, self.session.protocol);
         if self.output.len() < PIECE_BYTES { Ok(()) } else { self.flush().await }
     }
 
@@ -191,9 +203,8 @@ impl Served {
                 *is_overrun |= input.len() > backlog_max;
                 input.truncate(if *is_overrun { 0 } else { usize::MAX });
                 input.reserve(READ_BYTES);
-                if !matches!(reader.read_buf(input).await, Ok(1..)) {
-                    return std::future::pending().await;
-                }
+                let Ok(received @ 1..) = reader.read_buf(input).await else { return std::future::pending().await };
+                session.api.statistics.input_bytes.inc_by(received as u64);
             }
         };
         tokio::select! {
@@ -201,6 +212,7 @@ impl Served {
             written = write => written?,
             () = read => {}
         }
+        session.api.statistics.output_bytes.inc_by(output.len() as u64);
         output.clear();
         output.shrink_to(PIECE_BYTES);
         Ok(())

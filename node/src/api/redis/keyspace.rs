@@ -22,6 +22,9 @@ const PAGE_TIME: Duration = Duration::from_millis(500);
 /// What `TYPE` may ask for. No key here has one of the last three.
 const TYPES: [&str; 6] = ["string", "hash", "set", "list", "zset", "stream"];
 const KEYS_MAX: usize = 100_000;
+/// By default, Spring clears a cache with one `KEYS` and one `DEL`.
+pub(super) const SPRING_ADVICE: &str =
+    "To clear a cache in Spring, give its RedisCacheWriter BatchStrategies.scan(1000)";
 /// How many keys are deleted at a time.
 const DELETES_MAX: usize = 64;
 /// How often `RENAME` tries to delete a source that others write.
@@ -67,10 +70,12 @@ impl Store<'_> {
         let (pattern, mut keys) = (Pattern::new(pattern)?, Vec::new());
         let mut walk = self.walk(0, Some(&pattern), false);
         while let Some(listed) = walk.step().await? {
+            let before = keys.len();
             keys.extend(listed.iter().filter(|(key, _)| pattern.matches(key.key())).map(|(key, _)| name(key)));
+            self.count_replies(keys.iter().skip(before).map(Frame::size).sum())?;
             if keys.len() > KEYS_MAX {
                 return Err(Frame::error(format_args!(
-                    "more than {KEYS_MAX} keys are beyond the limit of driftkv; use SCAN"
+                    "more than {KEYS_MAX} keys are beyond the limit of driftkv; use SCAN. {SPRING_ADVICE}"
                 )));
             }
         }
@@ -88,6 +93,7 @@ impl Store<'_> {
     pub(super) async fn delete_all(&self) -> Result<(), Fault> {
         let (mut walk, delete) = (self.walk(0, None, false), restore(None));
         while let Some(listed) = walk.step().await? {
+            self.check_stop()?;
             let deletes: Vec<_> = listed.iter().map(|(key, _)| self.write(key.key(), &delete)).collect();
             futures_util::stream::iter(deletes).buffer_unordered(DELETES_MAX).try_collect::<Vec<_>>().await?;
         }

@@ -51,6 +51,7 @@ pub(super) struct Parser {
     /// How many bytes at the front of the input have no line end.
     searched: usize,
     is_skipping: bool,
+    is_delete: bool,
 }
 
 impl Parser {
@@ -63,7 +64,7 @@ impl Parser {
             let Some(&first) = input.first() else { return Ok(None) };
             if first == b'*' {
                 let Some(count) = self.header(input, ProtocolError::ArrayLength)? else { return Ok(None) };
-                (self.missing, self.bytes) = (usize::try_from(count).unwrap_or(0), 0);
+                (self.missing, self.bytes, self.is_delete) = (usize::try_from(count).unwrap_or(0), 0, false);
                 limits.check(self.missing, 0)?;
                 continue;
             }
@@ -78,6 +79,8 @@ impl Parser {
         }
         while self.missing > 0 {
             let Some(word) = self.bulk(input, limits)? else { return Ok(None) };
+            self.is_delete |=
+                self.words.is_empty() && (word.eq_ignore_ascii_case(b"DEL") || word.eq_ignore_ascii_case(b"UNLINK"));
             self.words.push(word);
             self.missing -= 1;
         }
@@ -87,6 +90,11 @@ impl Parser {
     /// How many bytes of an unfinished request it has taken.
     pub(super) fn held_bytes(&self) -> usize {
         if self.missing > 0 { self.bytes + size_of_val(self.words.as_slice()) } else { 0 }
+    }
+
+    /// Whether the last array is known to be a `DEL` or an `UNLINK`.
+    pub(super) fn is_delete(&self) -> bool {
+        self.is_delete
     }
 
     /// Drops the rest of a request that was [`ProtocolError::TooLarge`], as it arrives.

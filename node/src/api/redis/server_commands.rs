@@ -11,7 +11,7 @@ use super::session::{Session, quoted};
 use super::writer::Protocol;
 use crate::config::unix_ms;
 
-const REDIS_VERSION: &str = "7.2.0";
+pub(super) const REDIS_VERSION: &str = "7.2.0";
 /// The longest name of a connection.
 const NAME_BYTES_MAX: usize = 1_024;
 
@@ -55,7 +55,9 @@ pub static SERVER_COMMANDS: &[ServerCommand] = &[
     command("SELECT", 2, None, "after a number that is not declared, commands for keys fail"),
     command("QUIT", -1, None, ""),
     command("TIME", 1, None, ""),
-    command("INFO", -1, None, "no statistics"),
+    command("INFO", -1, None, "the keys are an estimate, and the other figures are those of one node"),
+    command("READONLY", 1, None, "changes nothing"),
+    command("READWRITE", 1, None, "changes nothing"),
     command("CLIENT", -2, None, "ID, SETNAME, GETNAME and SETINFO"),
     command("COMMAND", -1, None, "COUNT, INFO and LIST; DOCS is empty"),
     command("CONFIG", -2, None, "GET"),
@@ -162,7 +164,8 @@ impl Session {
                 let now_ms = unix_ms();
                 Ok(Frame::Array(vec![text(now_ms / 1_000), text(now_ms % 1_000 * 1_000)]))
             }
-            ("INFO", _) => Ok(self.info(words)),
+            ("INFO", _) => Ok(self.info(words).await),
+            ("READONLY" | "READWRITE", _) => Ok(Frame::OK),
             ("MULTI", _) => self.begin_block(),
             ("DISCARD", _) => self.discard_block(),
             ("WATCH", _) => self.watch(words).await,
@@ -264,28 +267,8 @@ impl Session {
     /// fail instead of reaching the keys of another database.
     fn select(&mut self, number: &[u8]) -> Result<Frame, Frame> {
         let number = integer(number).and_then(|number| u32::try_from(number).ok());
-        self.database = number.ok_or_else(|| self.no_database())?;
+        self.database = number.ok_or_else(|| Frame::error("DB index is out of range"))?;
         self.selected().map(|_| Frame::OK)
-    }
-
-    fn info(&self, wanted: &[Bytes]) -> Frame {
-        let (ours, port, uptime) = (env!("CARGO_PKG_VERSION"), self.api.port, self.api.began.elapsed().as_secs());
-        let server = format!(
-            "redis_version:{REDIS_VERSION} redis_mode:standalone driftkv_version:{ours} tcp_port:{port} uptime_in_seconds:{uptime}"
-        );
-        let sections = [
-            ("Server", server.as_str()),
-            ("Memory", "maxmemory:0 maxmemory_policy:noeviction"),
-            ("Persistence", "loading:0 aof_enabled:1"),
-            ("Replication", "role:master connected_slaves:0"),
-            ("Cluster", "cluster_enabled:0"),
-        ];
-        let is_named = |name: &str| wanted.iter().any(|word| word.eq_ignore_ascii_case(name.as_bytes()));
-        let is_all = wanted.is_empty() || ["all", "default", "everything"].into_iter().any(is_named);
-        let shown = sections.into_iter().filter(|(name, _)| is_all || is_named(name));
-        let shown: Vec<String> =
-            shown.map(|(name, lines)| format!("# {name}\r\n{}\r\n", lines.replace(' ', "\r\n"))).collect();
-        Frame::Verbatim(shown.join("\r\n").into())
     }
 
     fn settings(&self, patterns: &[Bytes]) -> Result<Frame, Frame> {

@@ -60,10 +60,18 @@ impl Session {
         }
     }
 
+    /// Whether the caller has yet to show the token that this node requires.
+    pub(super) fn is_stranger(&self) -> bool {
+        self.pass.is_none() && self.api.identity.security.as_ref().is_some_and(|it| it.is_required())
+    }
+
     /// How large the next request may be.
     pub(super) fn limits(&self) -> Limits {
-        let is_stranger = self.pass.is_none() && self.api.identity.security.as_ref().is_some_and(|it| it.is_required());
-        if is_stranger { STRANGER_LIMITS } else { Limits { words: WORDS_MAX, bytes: self.api.kv.request_bytes_max() } }
+        if self.is_stranger() {
+            STRANGER_LIMITS
+        } else {
+            Limits { words: WORDS_MAX, bytes: self.api.kv.request_bytes_max() }
+        }
     }
 
     /// The size of the open block.
@@ -220,10 +228,7 @@ impl Session {
         let why = format!(
             "{what} needs the allowance {allowance}; add it to `allow` of database {number} in spec.redis.databases"
         );
-        let count = self.api.kv.handle.metrics().redis().refused(number, allowance);
-        if count.is_power_of_two() {
-            tracing::warn!(count, "a Redis command was refused: {why}");
-        }
+        self.api.kv.handle.metrics().redis().refused(number, allowance);
         Err(Frame::error(why))
     }
 
@@ -231,7 +236,7 @@ impl Session {
         self.api.databases.get(self.database).ok_or_else(|| self.no_database())
     }
 
-    pub(super) fn no_database(&self) -> Frame {
+    fn no_database(&self) -> Frame {
         let numbers: Vec<String> = self.api.databases.iter().map(|database| database.number.to_string()).collect();
         Frame::error(format_args!("DB index is out of range; spec.redis.databases declares {}", numbers.join(", ")))
     }

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::{BATCH_GRACE, RedisApi};
 use crate::api::entry::{Rejection, Submission};
 use crate::fairness::{Client, ReplyReservation};
+use crate::metrics::Operation;
 use crate::security::AuthContext;
 
 /// What the audit log calls all commands.
@@ -66,8 +67,10 @@ impl Store<'_> {
             self.count_replies(bytes).map_err(Fault::with_unknown_outcome)?;
             return Ok((replies, self.client.hold(bytes)));
         }
-        let outcome =
-            transaction.read(key, self.read(key).await?, self.api.kv.cluster.limits).map_err(Failure::from)?;
+        let (snapshot, statistics) = (self.read(key).await?, &self.api.statistics);
+        let lookups = if snapshot.value.is_some() { &statistics.hits } else { &statistics.misses };
+        lookups.inc();
+        let outcome = transaction.read(key, snapshot, self.api.kv.cluster.limits).map_err(Failure::from)?;
         let bytes = outcome.size();
         let Outcome::Ran(replies) = outcome else { return Err(Fault::Aborted) };
         self.count_replies(bytes)?;
@@ -82,6 +85,12 @@ impl Store<'_> {
         key: &Bytes,
         transaction: &Transaction,
     ) -> Result<(Vec<Frame>, ReplyReservation), Fault> {
+        self.check_stop()?;
+        self.run(key, transaction).await
+    }
+
+    /// Fails if a stop is about to cut the connection.
+    pub(super) fn check_stop(&self) -> Result<(), Fault> {
         if self.api.stopping_since.get().is_some_and(|since| since.elapsed() > BATCH_GRACE) {
             return Err(Fault::Failed {
                 kind: "ERR",
@@ -89,10 +98,10 @@ impl Store<'_> {
                 may_be_applied: false,
             });
         }
-        self.run(key, transaction).await
+        Ok(())
     }
 
-    fn count_replies(&self, bytes: usize) -> Result<(), Fault> {
+    pub(super) fn count_replies(&self, bytes: usize) -> Result<(), Fault> {
         let most = REPLY_KEYS_MAX * (self.api.kv.cluster.limits.value_bytes_max as usize).max(1 << 20);
         if self.reply_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes <= most {
             return Ok(());
@@ -117,7 +126,10 @@ impl Store<'_> {
         let has_rivals = self.database.allow.iter().any(|allowance| allowance.depends_on_order());
         let put = if has_rivals { put.at_first_owner() } else { put };
         let attempt = |timeout_ms| Request::Put(Put { request: RequestId(rand::random()), timeout_ms, ..put.clone() });
-        match self.repeat(|timeout_ms| self.ask(attempt(timeout_ms))).await? {
+        let ask = |timeout_ms| self.ask(attempt(timeout_ms));
+        let has_script = transaction.steps.iter().any(|step| matches!(step, Step::Script(_)));
+        let outcome = if has_script { Box::pin(self.repeat_script(ask)).await } else { self.repeat(ask).await };
+        match outcome? {
             Outcome::Ran(replies) => Ok(replies),
             Outcome::Aborted => Err(Fault::Aborted),
             // A write that the next leader has found did not fail, and a plain `SET` has no other reply.
@@ -159,12 +171,42 @@ impl Store<'_> {
         }
     }
 
-    /// Makes attempts, each with the milliseconds that are left, until one ends the matter or the time is up.
-    async fn repeat<T, F>(&self, attempt: impl Fn(u32) -> F) -> Result<T, Fault>
+    /// Makes the attempts of a script in its turn. Under overload, none begins in the second half of its time.
+    async fn repeat_script<F>(&self, attempt: impl Fn(u32) -> F) -> Result<Outcome, Fault>
+    where
+        F: Future<Output = Result<Outcome, Attempt>>,
+    {
+        let (began, time, attempt) = (Instant::now(), self.api.timeout, &attempt);
+        let attempts = self.repeat_until(began + time, move |timeout_ms| async move {
+            match attempt(timeout_ms).await {
+                Err(Attempt::Passing(failure @ (Failure::OverShare(_) | Failure::Overloaded { .. })))
+                    if began.elapsed() > time / 2 =>
+                {
+                    Err(Attempt::Final(failure.into()))
+                }
+                outcome => outcome,
+            }
+        });
+        self.api.script_queues.run(self.pass.user(), time, attempts).await.unwrap_or_else(|| {
+            let failure = Failure::OverShare("scripts arrive faster than they can run; try again later".to_owned());
+            self.api.kv.handle.metrics().refused(Operation::RedisWrite, &failure);
+            Err(failure.into())
+        })
+    }
+
+    fn repeat<T, F>(&self, attempt: impl Fn(u32) -> F) -> impl Future<Output = Result<T, Fault>>
     where
         F: Future<Output = Result<T, Attempt>>,
     {
-        let (deadline, mut left, mut pause) = (Instant::now() + self.api.timeout, self.api.timeout, PAUSE.0);
+        self.repeat_until(Instant::now() + self.api.timeout, attempt)
+    }
+
+    /// Makes attempts, each with the milliseconds that are left, until one ends the matter or the time is up.
+    async fn repeat_until<T, F>(&self, deadline: Instant, attempt: impl Fn(u32) -> F) -> Result<T, Fault>
+    where
+        F: Future<Output = Result<T, Attempt>>,
+    {
+        let (mut left, mut pause) = (deadline.saturating_duration_since(Instant::now()), PAUSE.0);
         loop {
             let failure = match attempt(u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1)).await {
                 Ok(done) => return Ok(done),

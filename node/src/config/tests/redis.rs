@@ -59,3 +59,11 @@ fn the_redis_port_is_taken_only_with_a_database() {
     let all = problems(&[&NEEDED[..], &flags, &["--redis-database", PLAIN]].concat());
     assert!(matches!(&all[..], [only] if only.contains(":6379, the port of --listen-client")), "{all:?}");
 }
+
+#[test]
+fn errors_have_codes_only_if_a_flag_or_the_file_says_so() {
+    assert!(!load_with_needed(&[]).unwrap().redis_error_codes);
+    assert!(load_with_needed(&["--redis-error-codes"]).unwrap().redis_error_codes);
+    assert!(load_with_file("redis-error-codes: true\n", &NEEDED).unwrap().redis_error_codes);
+    assert!(load_with_needed(&["--redis-error-codes=maybe"]).is_err());
+}

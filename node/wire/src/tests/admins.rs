@@ -86,6 +86,7 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
             moves: Default::default(),
             hold: None,
             quotas: Vec::new(),
+            large_keys: Vec::new(),
             region: String::new(),
             survey: Default::default(),
             regions: Vec::new(),

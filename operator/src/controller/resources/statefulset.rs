@@ -191,7 +191,14 @@ fn container(cluster: &KVCluster, names: &Names, image: &str, shape: Shape) -> C
         image: Some(image.to_owned()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec!["/usr/local/bin/driftkv-node".to_owned()]),
-        env: Some(environment(names).into_iter().chain(restore).chain(http_hosts(cluster)).collect()),
+        env: Some(
+            environment(names)
+                .into_iter()
+                .chain(restore)
+                .chain(http_hosts(cluster))
+                .chain(error_codes(cluster))
+                .collect(),
+        ),
         ports: Some(PORTS.into_iter().chain(redis_port(&cluster.spec)).map(port).collect()),
         resources: cluster.spec.resources.as_ref().map(Into::into),
         volume_mounts: Some(mounts.into_iter().chain(folder).collect()),
@@ -253,6 +260,12 @@ fn restore(cluster: &KVCluster, names: &Names, backup_id: Option<u64>) -> Option
 fn http_hosts(cluster: &KVCluster) -> Option<EnvVar> {
     let value = Some(cluster.spec.http_hosts.join(",")).filter(|hosts| !hosts.is_empty())?;
     Some(EnvVar { name: "DRIFTKV_HTTP_HOSTS".to_owned(), value: Some(value), value_from: None })
+}
+
+/// This is a variable for the same reason. The tag of an image does not say which release it has.
+fn error_codes(cluster: &KVCluster) -> Option<EnvVar> {
+    let value = cluster.spec.has_redis_error_codes().then(|| true.to_string())?;
+    Some(EnvVar { name: "DRIFTKV_REDIS_ERROR_CODES".to_owned(), value: Some(value), value_from: None })
 }
 
 fn probe(port: i32, service: &str, period: i32, timeout: i32, failures: i32) -> Probe {

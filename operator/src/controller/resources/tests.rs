@@ -325,6 +325,18 @@ fn databases_reach_the_nodes_and_open_the_redis_port() {
 }
 
 #[test]
+fn error_codes_reach_the_nodes_as_a_variable_which_an_older_image_ignores() {
+    let databases = json!([{"number": 0, "bucket": "a", "allow": []}]);
+    let [unset, off, on] = [None, Some(false), Some(true)]
+        .map(|codes| objects(json!({"replicas": 3, "redis": {"databases": databases, "errorCodes": codes}})));
+    assert_eq!(unset, off);
+    assert_eq!(body(&on, Kind::ConfigMap), body(&off, Kind::ConfigMap));
+    let [mut on, off] = [&on, &off].map(|all| body(all, Kind::StatefulSet)["spec"]["template"]["spec"].clone());
+    let variable = on["containers"][0]["env"].as_array_mut().unwrap().pop();
+    assert_eq!((variable, on), (Some(json!({"name": "DRIFTKV_REDIS_ERROR_CODES", "value": "true"})), off));
+}
+
+#[test]
 fn the_redis_port_has_the_callers_of_the_client_port_unless_a_template_names_it() {
     let with = |ports: [u16; 2]| {
         let rules = ports.map(|port| json!({"ports": [{"port": port}], "from": [{"podSelector": {}}]}));

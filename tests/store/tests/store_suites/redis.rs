@@ -6,6 +6,7 @@ mod protocol;
 mod races;
 mod refusals;
 mod rename;
+mod reports;
 mod stop;
 mod storage;
 

@@ -65,6 +65,9 @@ pub fn arguments(spec: &KVClusterSpec, node: &NodePlan, listen: &str, listen_red
     if spec.gets_ask_all == Some(true) {
         arguments.push("--gets-ask-all".into());
     }
+    if spec.has_redis_error_codes() {
+        arguments.push("--redis-error-codes".into());
+    }
     if spec.allow_faults {
         arguments.push("--allow-faults".into());
     }

@@ -126,6 +126,7 @@ impl<'a> Replica<'a> {
             self.shared.learned.need(&key.bucket_name(), feature.level());
         }
         self.admission.wrote(key, encoded.record.len());
+        self.shared.note_size(key, &record.state, encoded.state.len());
         self.quotas.count(self.store, self.shared, key, -1);
         if record.state.is_empty() {
             self.store.delete(Space::Data, storage_key);

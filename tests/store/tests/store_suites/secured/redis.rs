@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use driftkv_harness::cluster::Cluster;
 use driftkv_harness::cluster::keyring::Keyring;
+use driftkv_harness::cluster::{Cluster, eventually};
 use driftkv_harness::resp::Connection;
 use driftkv_operator::spec::SecurityMode::{Optional, Required};
 use driftkv_operator::spec::{SecuritySpec, UserSpec};
@@ -62,6 +62,23 @@ async fn each_command_needs_tls_a_valid_token_and_the_right_to_its_bucket() {
     keyring.settle(&cluster).await;
     expect(&[("GET k", "NOAUTH"), ("PING", "NOAUTH")]).await;
     assert!(!cluster.nodes[0].log().contains(&token));
+}
+
+#[tokio::test]
+async fn info_has_only_the_databases_of_its_user_and_strangers_are_not_counted() {
+    let mut keyring = Keyring::new(spec(Required));
+    let shape = one_node().with_redis(&["0,bucket=carts,allow=none"]);
+    let cluster = Cluster::start(keyring.secure(shape)).await;
+    let mut connection = open(&keyring, &cluster.redis_address(0)).await;
+    for words in [&["LPUSH"][..], &["AUTH", &keyring.token("shop")], &["SET", "k", "v"]] {
+        connection.call(words).await;
+    }
+    assert_eq!(cluster.nodes[0].status().await.unwrap().redis_errors, []);
+    let mut info = async || connection.call(&["INFO", "keyspace"]).await.to_string();
+    eventually("INFO has the key", async || info().await.contains("db0:keys=1").then_some(())).await;
+    keyring.spec.users[0] = user("shop", &["orders"], &[]);
+    keyring.settle(&cluster).await;
+    assert_eq!(info().await.trim(), "# Keyspace");
 }
 
 #[tokio::test]
