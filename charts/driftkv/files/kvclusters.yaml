@@ -547,6 +547,13 @@ spec:
                     x-kubernetes-validations:
                     - message: redis.databases has a bucket twice, but each database needs one of its own
                       rule: self.all(database, self.exists_one(other, other.bucket == database.bucket))
+                  errorCodes:
+                    description: |-
+                      Whether the errors for outages, limits and refusals begin with codes such as `UNAVAILABLE`. Otherwise they begin
+                      with `ERR`, which PHP takes for a missing key. Set it unless your programs look for `ERR`.
+                      Nodes before 0.5.0 ignore it.
+                    nullable: true
+                    type: boolean
                 required:
                 - databases
                 type: object
