@@ -16,6 +16,7 @@ pub const KEYS: &str = r#"{"bucket":"r","key":"far","redis":{"expiresAtMs":90000
 {"bucket":"r","key":"text","redis":{"expiresAtMs":4102444800002,"type":"string","valueBase64":"YQBi"}}
 "#;
 const DATABASES: &str = "  redis:
+    errorCodes: true
     databases:
     - {number: 0, bucket: r, allow: [Counters]}
     - {number: 1, bucket: copy, allow: [Counters]}
