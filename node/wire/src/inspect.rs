@@ -65,9 +65,11 @@ fn dot(Stamp { dot, term }: Stamp) -> v1::Dot {
     v1::Dot { incarnation, epoch_boot: epoch.boot, epoch_number: epoch.number, counter: dot.counter, term }
 }
 
-fn write(Write { stamp, payload, is_expired, is_hidden }: Write) -> v1::HeldWrite {
+fn write(Write { stamp, payload, is_expired, is_hidden, fraction }: Write) -> v1::HeldWrite {
     let (kind, amount) = match payload.item().map(|item| item.part) {
         Some(Part::Expiry(_)) => ("expiry", 0),
+        Some(Part::Baseline(_)) if fraction.is_some() => ("removed", 0),
+        _ if fraction.is_some() => ("fraction", 0),
         Some(Part::Baseline(sum)) => ("baseline", sum.total),
         Some(Part::Receipt) => ("receipt", 0),
         _ if payload.value.is_none() => ("tombstone", 0),
@@ -78,7 +80,7 @@ fn write(Write { stamp, payload, is_expired, is_hidden }: Write) -> v1::HeldWrit
         Some(Part::Whole) => ("map", 0),
     };
     let name = payload.item().map(|item| beginning(&item.name)).unwrap_or_default();
-    let value = payload.value.filter(|_| kind != "map").unwrap_or_default();
+    let value = fraction.map(Bytes::from).or(payload.value).filter(|_| kind != "map").unwrap_or_default();
     v1::HeldWrite {
         dot: Some(dot(stamp)),
         kind: kind.to_owned(),
@@ -124,7 +126,7 @@ mod tests {
             let kind = part.map(|part| Kind::Item(Arc::new(Item { name: Bytes::new(), update_hash: 0, part })));
             let payload =
                 Payload { request: RequestId(1), value: None, expires_ms: None, kind: kind.unwrap_or_default() };
-            let held = write(Write { stamp: STAMP, payload, is_expired: false, is_hidden: false });
+            let held = write(Write { stamp: STAMP, payload, is_expired: false, is_hidden: false, fraction: None });
             format!("{} {}", held.kind, held.amount)
         };
         let baseline = Part::Baseline(Sum { start: STAMP.dot, upto: 1, total: 7 });
@@ -140,7 +142,7 @@ mod tests {
             hash: 1,
             redis_type: None,
             vector: vec![STAMP; 300],
-            writes: vec![Write { stamp: STAMP, payload, is_expired: true, is_hidden: true }; 300],
+            writes: vec![Write { stamp: STAMP, payload, is_expired: true, is_hidden: true, fraction: None }; 300],
             entries: vec![Entry { name: long.clone(), content: Content::Value(long), expires_ms: None }; 300],
         };
         let hints = vec![(Incarnation(2), held.clone()); 20];

@@ -16,6 +16,8 @@ NAMES = [b"f", b"g", b"n", b"", b"\xff\r\n"]
 TEXTS = [b"", b"text", b"\x00\xff\r\n$-1\r\n", "grüß".encode(), b"x" * 300, b"NX", b"get"]
 NUMBERS = [b"0", b"1", b"-1", b"2", b"7", b"-20", b"1000000"]
 NOT_NUMBERS = [b"", b"abc", b"1.5", b" 1", b"1 ", b"+5", b"007", b"-0", b"1e3", b"%d" % 2**63]
+# Binary floats hold these exactly, so even the last digits must agree.
+FLOATS = [b"0.5", b"-1.25", b".5", b"2.", b"+25e-2", b"1.50E1", b"inf", b"nan", b"1e", b"."]
 EXTREMES = [b"%d" % n for n in (2**63 - 1, -(2**63), 2**53, -(2**53), 2**53 - 1, 2**53 + 1)]
 PATTERNS = [b"*", b"*", b"?", b"a", b"b*", b"*1", b"[a-f]*", b"[^a]*", b"*\\*", b"", b"[", b"*?*?"]
 YEAR_2100 = 4_102_444_800
@@ -28,12 +30,14 @@ STRINGS = """
     SET <value> [KEEPTTL] [GET] [NX|XX|<expiry>] [NX|XX|<expiry>]; SET <int> [KEEPTTL]
     SETEX <s> <value>; PSETEX <ms> <value>; GETEX [<expiry>|PERSIST] ; GETEX <expiry> [PERSIST|NX]
     INCR; INCR; DECR; INCRBY <int>; DECRBY <int>; SET <value> IFEQ <int> [GET|NX|<expiry>]
+    INCRBYFLOAT <float>
 """
 HASHES = """
     HSET <name> <value> [<name>_<value>] [<name>_<int>]; HSET <name> <int>; HSETNX <name> <value>
     HMSET <name> <value> [<name>_<value>]; HINCRBY <name> <int>; HINCRBY <name> <int>
     HDEL <name> [<name>] [<name>]; HGET <name>; HMGET <name> [<name>]; HEXISTS <name>
     HSTRLEN <name>; HGETALL; HLEN; HKEYS; HVALS; HSCAN <cursor> [<match>] [<count>] [NOVALUES]
+    HINCRBYFLOAT <name> <float>
 """
 SETS = """
     SADD <name> [<name>] [<value>]; SADD <name> <name>; SREM <name> [<name>] [<name>]; SMEMBERS
@@ -240,6 +244,8 @@ class Maker:
                 return pick(EXTREMES)
             case "<int>":
                 return pick(NOT_NUMBERS if self.chance(0.1) else NUMBERS)
+            case "<float>":
+                return pick(FLOATS) if self.chance(0.7) else self.draw("<int>")
             case "<client>":
                 return pick([b"shop", b"shop", b"", b"two words"])
             case "<database>":

@@ -82,7 +82,7 @@ pub fn client_name(name: &[u8]) -> &[u8] {
 fn item_name(name: &Bytes) -> String {
     match name.len() {
         ..GENERATION_BYTES => format!("{:?}", text(name)),
-        _ => format!("g{:02x}{:02x}/\"{}\"", name[8], name[9], client_name(name).escape_ascii()),
+        _ => format!("g{:02x}{:02x}/\"{}\"", name[14], name[15], client_name(name).escape_ascii()),
     }
 }
 

@@ -14,15 +14,20 @@ use crate::{layout, program};
 const LABEL: usize = "tombstone".len();
 const COLUMNS: usize = 100;
 /// What the kinds of writes mean that do not explain themselves.
-const KINDS: [(&str, &str); 8] = [
+const KINDS: [(&str, &str); 10] = [
     ("tombstone", "A tombstone is what a delete leaves, so that an older value cannot return."),
     ("tally", "A tally is all that one writer has added to a counter, and the counter is the sum of its tallies."),
     ("baseline", "A baseline is the part of a tally that a remove has seen, and no longer counts."),
+    ("fraction", "A fraction is a tally of decimal places, which INCRBYFLOAT adds beside the whole part."),
+    ("removed", "Removed is the part of a fraction that a remove has seen, and no longer counts."),
     ("doubt", "A doubt is what a retry has added, while its first attempt may exist elsewhere."),
     ("receipt", "A receipt marks an update that left nothing else."),
     ("map", "A leader writes a whole map or Redis key under one dot."),
     ("field", "Of several writes of one field, the latest wins."),
-    ("expiry", "An expiry entry says how long the other writes of its generation show, and the newest one counts."),
+    (
+        "expiry",
+        "An expiry entry says how long the key shows, and the newest one counts. An older one may mark an earlier end.",
+    ),
 ];
 
 /// The whole text.

@@ -90,7 +90,7 @@ export function expiry(atMs) {
 
 /** @param {Write} one */
 function write(one) {
-  const hasValue = one.kind === "value" || one.kind === "field";
+  const hasValue = ["value", "field", "fraction", "removed"].includes(one.kind);
   const remarks = [
     one.valueBytes != null && one.valueBytes > SHOWN_MAX && size(one.valueBytes),
     one.isExpired ? "expired" : one.kind === "expiry" && expiry(one.expiresAtMs),
@@ -104,7 +104,7 @@ function write(one) {
       {},
       one.kind !== "value" && h("span.remark", {}, `${one.kind} `),
       (one.name || one.nameBase64) && data(one.name, one.nameBase64),
-      one.kind === "field" && " = ",
+      hasValue && one.kind !== "value" && " = ",
       hasValue && data(one.value, one.valueBase64),
       one.amount != null && ` ${one.amount > 0 ? "+" : ""}${number(one.amount)}`,
       remarks.map((remark) => remark && h("span.remark", {}, ` (${remark})`)),

@@ -48,7 +48,7 @@ pub struct Write {
     /// Its name.
     pub dot: Dot,
     /// `value` or `tombstone`. In a map: `field`, `tally`, `baseline`, `doubt`, `receipt` or `map`.
-    /// A Redis key has the kinds of a map, and `expiry`.
+    /// A Redis key has the kinds of a map, `expiry`, and `fraction` and `removed`, whose values are decimal places.
     pub kind: String,
     /// The name of the field or counter, if it is text.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -129,10 +129,13 @@ impl Serialize for Dot {
 impl Write {
     fn new(write: &HeldWrite, writers: &Writers) -> Write {
         let kind = write.kind.as_str();
-        let (has_value, has_amount) =
-            (matches!(kind, "value" | "field"), matches!(kind, "tally" | "baseline" | "doubt"));
+        let (has_value, has_amount) = (
+            matches!(kind, "value" | "field" | "fraction" | "removed"),
+            matches!(kind, "tally" | "baseline" | "doubt"),
+        );
         let is_cut = has_value && (write.value.len() as u64) < write.value_bytes;
-        let (name, name_base64) = if has_amount || kind == "field" { spelt(&write.name, false) } else { (None, None) };
+        let (name, name_base64) =
+            if has_amount || (has_value && kind != "value") { spelt(&write.name, false) } else { (None, None) };
         let (value, value_base64) = if has_value { spelt(&write.value, is_cut) } else { (None, None) };
         Write {
             dot: writers.dot(&write.dot.unwrap_or_default()),

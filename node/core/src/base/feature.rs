@@ -39,6 +39,12 @@ pub enum Feature {
     Surveys,
     /// Full syncs after a loss in another region, and on demand.
     Refills,
+    /// One expiry for the concurrent generations of a Redis key, and the markers of its ends.
+    JointExpiry,
+    /// `INCRBYFLOAT` and `HINCRBYFLOAT`, and the counts of their decimal places.
+    FloatCounts,
+    /// `MEMORY USAGE` as a step of a transaction that writes.
+    MemoryUsage,
 }
 
 impl Feature {
@@ -56,6 +62,7 @@ impl Feature {
             | Feature::Regions
             | Feature::ClockTicks => 5,
             Feature::Surveys | Feature::Refills => 6,
+            Feature::JointExpiry | Feature::FloatCounts | Feature::MemoryUsage => 6,
         }
     }
 }

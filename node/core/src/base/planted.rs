@@ -354,6 +354,34 @@ pub enum Bug {
     NoBaselineAtExpiry,
     /// A write covers the expiry entry of a generation that was once stored without a time to live (Redis keys).
     LoneExpiryCovered,
+    /// Each of the generations that show together ends by its own expiry (Redis keys).
+    GenerationsExpireApart,
+    /// A generation shows together with those that had ended before it was born (Redis keys).
+    EndedLifeGoesOn,
+    /// The generations that release 0.4.0 has written share one expiry too (Redis keys).
+    StoredKeysExpireJointly,
+    /// A write does not give the key's expiry to all generations that show (Redis keys).
+    JointExpiryNotCopied,
+    /// A write covers an expired key without leaving an end marker (Redis keys).
+    ExpiryLeavesNoMarker,
+    /// A delete leaves no end marker (Redis keys).
+    DeleteLeavesNoMarker,
+    /// An end marker does not replace the expiry entries before it (Redis keys).
+    EachWindowKeepsItsExpiry,
+    /// A key keeps the baselines of all windows of a writer that never hears of them (Redis keys).
+    BaselinesPileUp,
+    /// A new generation without an expiry loses against the expiry of the deleted one (Redis keys).
+    NewKeyInheritsExpiry,
+    /// A plain `SET` loses against an older, concurrent expiry (Redis keys).
+    SetChoosesNoExpiry,
+    /// Compaction drops an expiry entry that counts for older generations (Redis keys).
+    CompactionDropsLaterExpiries,
+    /// A transaction without edits covers what has expired (Redis keys).
+    IdleCommandCovers,
+    /// New rules and commands do not wait for the holders that run an earlier release (Redis keys).
+    RedisRulesDoNotWait,
+    /// The decimal places of a count never carry over into its whole part (Redis keys).
+    FractionsNotCarried,
     /// A field that has expired no longer hides the older ones of its name (Redis keys).
     ExpiredWinnerUnhides,
     /// The times in a Redis key come from the wall clock alone (Redis keys).

@@ -45,6 +45,8 @@ pub struct Write {
     pub is_expired: bool,
     /// Whether it lives, but a later write wins over it.
     pub is_hidden: bool,
+    /// Its amount as a text, if it counts the decimal places of a number in a Redis key.
+    pub fraction: Option<String>,
 }
 
 impl Held {
@@ -59,13 +61,14 @@ impl Held {
         let value = key.is_redis().then(|| redis::read(state, is_leader_mode, wall_ms).value).flatten();
         let view = (key.is_redis() && !is_leader_mode).then(|| redis::View::of(state, wall_ms));
         let of_redis = |view: &redis::View, (dot, payload): (Dot, &Payload)| {
-            let payload = redis::describe(view, payload);
+            let (fraction, payload) = (redis::fraction_in(payload), redis::describe(view, payload));
             let (is_expired, is_hidden) = (payload.is_expired(wall_ms), payload.lives(wall_ms) && !view.shows(dot));
-            Write { stamp: stamp(dot), payload, is_expired, is_hidden }
+            Write { stamp: stamp(dot), payload, is_expired, is_hidden, fraction }
         };
         let write = |(dot, payload): (Dot, &Payload)| Write {
             stamp: stamp(dot),
             payload: payload.clone(),
+            fraction: None,
             is_expired: payload.is_expired(wall_ms),
             is_hidden: payload.lives(wall_ms) && (is_leader_mode || payload.time().is_some()) && !shown.contains(&dot),
         };

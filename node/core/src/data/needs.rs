@@ -6,8 +6,9 @@
 use crate::base::feature::Feature;
 use crate::base::id::Key;
 use crate::data::causality::State;
+use crate::data::redis;
 
 /// The newest feature that a node must have to hold this state. Every write of a record asks this.
-pub(crate) fn feature_needed(_: &Key, _: &State) -> Option<Feature> {
-    None
+pub(crate) fn feature_needed(key: &Key, state: &State) -> Option<Feature> {
+    (key.is_redis() && redis::has_fractions(state)).then_some(Feature::FloatCounts)
 }

@@ -1,6 +1,6 @@
 //! The keys of the Redis API. A key is a state with the items of a map. See `docs/design.md`, Redis keys.
 //!
-//! - Each item belongs to a *generation* of its key. Only the *expiry entry* of that says until when it shows.
+//! - Each item belongs to a `generation` of its key. Concurrent ones form a `life`, which one *expiry entry* ends.
 //! - `view` says what a read shows of a state. `commands` work on a `draft` of that, and `apply` writes their edits.
 //! - A `transaction` has the commands for one key. Its coordinator reads R replicas, runs it, and writes once.
 //! - `whole` holds a key in one value, for a leader. `reap` says what reaping leaves of a key.
@@ -9,7 +9,10 @@
 
 mod apply;
 mod commands;
+mod decimal;
 mod draft;
+mod generation;
+mod life;
 mod pattern;
 pub(crate) mod reap;
 mod transaction;
@@ -20,18 +23,19 @@ use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-pub use commands::{COMMANDS, Call, Combine, Command, integer};
+pub use commands::{COMMANDS, Call, Combine, Command, integer, memory_usage};
 pub use driftkv_config::redis::{Allowance, Database, Databases};
+pub(crate) use life::heeds_later_entries;
 pub use pattern::{Pattern, ScanOptions};
 pub(crate) use transaction::{Context, Ran};
 pub use transaction::{EncodedTransaction, SCRIPTS_MAX, STEPS_MAX, Step, Transaction};
-pub(crate) use view::{View, describe};
+pub(crate) use view::{View, describe, fraction_in};
 
 use crate::base::codec::{Malformed, Reader, put_bytes};
 pub use crate::base::frame::Frame;
 pub use crate::base::script::{Interpreter, Interrupt, Invocation, Script};
-use crate::data::causality::State;
-use crate::data::map::{Content, Entry};
+use crate::data::causality::{Part, State};
+use crate::data::map::{Content, Entry, items};
 
 /// What kind of data a key holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,6 +91,11 @@ pub fn read(state: &State, is_leader_mode: bool, wall_ms: u64) -> Snapshot {
     }
     let view = View::of(state, wall_ms);
     Snapshot { version: view.version(), value: view.value, wall_ms }
+}
+
+/// Whether the key counts decimal places. Release 0.4.0 would skip those items, and its next write would cover them.
+pub(crate) fn has_fractions(state: &State) -> bool {
+    items(state).any(|(_, _, item)| matches!(item.part, Part::ActorCount(_)) && generation::is_fraction(&item.name))
 }
 
 impl Type {

@@ -28,7 +28,7 @@ use crate::base::time::Time;
 use crate::data::causality::{Context, Dot, State};
 use crate::data::map::whole;
 use crate::shared::Shared;
-use crate::shared::effect::{Failure, Health, Intent, Put, Reply};
+use crate::shared::effect::{Failure, Health, Intent, Put, Reply, Write};
 pub use index::IndexAdmission;
 pub(crate) use index::is_void;
 use log::LogAdmission;
@@ -147,9 +147,17 @@ impl DiskAdmission {
         self.free >= (self.limit / 2).saturating_add(bytes as u64) && self.log.takes(bytes)
     }
 
+    /// Judges a client's put by its request. A script may only read or delete, so it is judged when it has run.
+    pub(crate) fn check_put(&mut self, shared: &mut Shared, put: &Put) -> Result<(), Failure> {
+        self.check_value(shared, put).or_else(|failure| match &put.write {
+            Write::Transaction(it) if it.decode().is_ok_and(|it| it.grows_only_by_scripts()) => Ok(()),
+            _ => Err(failure),
+        })
+    }
+
     /// Refuses a client's put if its value does not fit here, or if too few of the nodes that could
     /// keep it have space. Nothing was written yet.
-    pub(crate) fn check_put(&mut self, shared: &mut Shared, put: &Put) -> Result<(), Failure> {
+    pub(crate) fn check_value(&mut self, shared: &mut Shared, put: &Put) -> Result<(), Failure> {
         let Some(bytes) = put.write.bytes_added() else { return Ok(()) };
         self.admit(bytes).inspect_err(|_| shared.assess_health(self.health()))?;
         let now = shared.now();

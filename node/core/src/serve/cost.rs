@@ -22,6 +22,8 @@ pub(super) enum SpaceFor {
     Read,
     /// That, and the record with the write.
     Write,
+    /// That, and a value that the request did not announce, because a script has written it.
+    Value,
     /// The same as a read, but an almost full disk or index takes nothing new.
     Repair,
 }
@@ -38,6 +40,10 @@ impl Cost {
         }
         match self.space {
             Some(SpaceFor::Write) => return replica.admission.check_write(replica.shared, put, basis),
+            Some(SpaceFor::Value) => {
+                replica.admission.check_value(replica.shared, put)?;
+                return replica.admission.check_write(replica.shared, put, basis);
+            }
             Some(SpaceFor::Read) => replica.admission.check_merge(&put.key, basis.seen, basis.held)?,
             Some(SpaceFor::Repair) => replica.admission.check_foreign_state(&put.key, basis.seen, basis.held)?,
             None => {}

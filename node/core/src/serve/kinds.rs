@@ -70,7 +70,7 @@ pub(super) fn check_put(shared: &Shared, put: &mut Put) -> Result<(), Failure> {
     let why = match (put.key.kind(), &mut put.write) {
         (DataKind::Value, Write::Value(write)) => return value::check(shared, write),
         (DataKind::Map, Write::Update(update)) => return map::check(shared, update),
-        (DataKind::Redis, Write::Transaction(_)) => return redis::check_members(shared),
+        (DataKind::Redis, Write::Transaction(transaction)) => return redis::check(shared, &put.key, transaction),
         (_, Write::Merge { .. }) => return Ok(()),
         (DataKind::Map, Write::Value(_)) if planted(Bug::ContextCoversItems) => return Ok(()),
         // The context of a value could cover increments.

@@ -40,13 +40,11 @@ impl Shared {
     }
 
     /// Whether all holders of `bucket` are known to have the feature.
-    #[allow(dead_code)]
     pub(crate) fn holders_have(&self, feature: Feature, bucket: &[u8]) -> bool {
         self.holder_levels(bucket).all(|(.., level)| level >= feature.level())
     }
 
     /// Says which holder of `bucket` is not known to have the feature, and what to do.
-    #[allow(dead_code)]
     pub(crate) fn holder_without(&self, feature: Feature, bucket: &[u8]) -> Option<String> {
         let lacking = self.holder_levels(bucket).filter(|(.., level)| *level < feature.level());
         let (kind, name, level) = lacking.max_by_key(|(.., level)| *level)?;

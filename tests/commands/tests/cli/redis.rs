@@ -61,6 +61,7 @@ fn try_all(mode: &str) {
     read_and_inspected(&up);
     listed_counted_and_deleted(&up);
     refusals_are_shown(&up);
+    decimal_counts_are_copied_and_inspected(&up, mode);
 }
 
 #[test]
@@ -165,4 +166,12 @@ fn refusals_are_shown(up: &Up) {
     run(up, "status").ended(0).shows(&["Redis database 1 has refused 3 commands", "ManyKeys", "spec.redis.databases"]);
     let first = run(up, "status -o json").ended(0).json()["nodes"][0]["redisRefusals"].take();
     assert_eq!(first, json!([{"database": 1, "allowance": "ManyKeys", "count": 2}]));
+}
+
+fn decimal_counts_are_copied_and_inspected(up: &Up, mode: &str) {
+    assert_eq!(send(up, 0, &["INCRBYFLOAT spend 0.1", "INCRBYFLOAT spend 2.2", "EXISTS spend"]), Reply::Integer(1));
+    import(up, out(up, "export -b r"), &["--into", "copy"]).ended(0).shows(&["1 written"]);
+    assert_eq!(send(up, 1, &["SELECT 1", "INCRBYFLOAT spend 0.7", "INCR spend"]), Reply::Integer(4));
+    let parts: &[&str] = if mode == "Leader" { &[" 2.3\n"] } else { &[" 2.3\n", " +2\n", "fraction ", " 0.3\n"] };
+    run(up, "inspect -b r spend --redis").ended(0).shows(parts);
 }

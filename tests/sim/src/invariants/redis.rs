@@ -20,6 +20,7 @@ use crate::world::buckets::Terms;
 use crate::world::disk::Write;
 use crate::world::{MACHINES_MAX, PARTITIONS, incarnation, index, is_node};
 
+pub mod laws;
 pub mod model;
 mod shown;
 mod story;
@@ -144,7 +145,7 @@ impl RedisKeys {
         let steps = self.sent.get(&payload.request).filter(|_| !self.written.contains_key(&payload.request));
         let steps =
             steps.ok_or_else(|| (Invariant::CountedOnce, "a write runs more often than it was sent".to_owned()))?;
-        self.written.insert(payload.request, story.ran(steps, old, &minted, wall_ms)?);
+        self.written.insert(payload.request, story.ran(steps, (old, new), &minted, wall_ms)?);
         require(is_owner, Invariant::OwnersAnswer, || "a node that is no owner runs a transaction".to_owned())
     }
 
@@ -159,7 +160,8 @@ impl RedisKeys {
             |wall_ms| View::exact(story, seen, wall_ms).check(redis::read(state, false, wall_ms).value.as_ref());
         let generations: BTreeSet<usize> = check(wall_ms)?.into_iter().map(|at| story.items[at].generation).collect();
         self.counts.mixed += usize::from(generations.len() > 1);
-        check(LATE_MS).map(drop)
+        check(LATE_MS)?;
+        laws::check(state)
     }
 
     /// This write of a node now survives every crash.
@@ -192,7 +194,7 @@ impl RedisKeys {
                 self.counts.reads += 1;
                 let story = &self.stories[&asked.key];
                 let least = owed(story, &asked, achieved.primaries, facts);
-                let view = View { story, least, most: Writes::MAX, wall_ms: snapshot.wall_ms };
+                let view = View::at_least(story, least, snapshot.wall_ms);
                 require(achieved.primaries > 0, Invariant::OwnersAnswer, || "no owner has answered".to_owned())
                     .and_then(|()| view.check(snapshot.value.as_ref()).map(drop))
             }
@@ -225,7 +227,7 @@ impl RedisKeys {
             let is_copied = is_destroyed || achieved.nodes.iter().any(|node| is_durable(asked.held[index(*node)]));
             require(is_copied, Invariant::RepliesAreDurable, || "what it has found is not on W disks".to_owned())?;
             let wall_ms = facts.clocks.iter().max().map_or(0, |clock| clock.0);
-            return check_unchanged(&self.sent[&request], replies, View { story, least: owed, most: !0, wall_ms });
+            return check_unchanged(&self.sent[&request], replies, View::at_least(story, owed, wall_ms));
         };
         require(is_durable(*merged), Invariant::RepliesAreDurable, || "the write is not on W disks".to_owned())?;
         require(owed & !merged == 0, Invariant::RemovedForGood, || "its read has missed a write".to_owned())?;

@@ -19,6 +19,7 @@ use driftkv_core::time::Time;
 
 use super::{deleted_values_stay_away, one_dot_one_value, unseen_siblings_stay};
 use crate::facts::{Facts, hides, state_of};
+use crate::invariants::redis::laws;
 use crate::invariants::redis::model::number;
 use crate::invariants::{Breach, Invariant};
 use crate::trace;
@@ -181,6 +182,9 @@ impl Oracle {
             }
             (_, put) => {
                 let (put, sent) = (put?, self.writes.get(&put?.request)?);
+                if sent.first.is_some() && laws::is_idle(put, reply) {
+                    return Some((Invariant::ChangesStay, "has changed nothing, and yet has written"));
+                }
                 // The first attempt of a retried increment may be in another region.
                 let dot = sent.first.filter(|_| sent.adds.is_none_or(|(name, _)| name != RETRIED))?;
                 let holders = (0..MACHINES_MAX).filter(|it| facts.has_on_disk(*it, &put.key, dot.actor, dot.counter));
@@ -299,6 +303,9 @@ impl Oracle {
         if let Some((dot, _)) = state.dots().find(is_back) {
             let what = format!("{} of {:?} is back on n{}, after it was reaped", trace::dot(dot), key.key(), site.node);
             self.breach(Invariant::NothingIsRevived, what);
+        }
+        if let Some((invariant, why)) = key.is_redis().then(|| laws::check(state).err()).flatten() {
+            self.breach(invariant, format!("{why} on n{}: {}", site.node, trace::state(state)));
         }
         if key.is_map() {
             let count = count_of(&map::entries(state, site.wall_ms), COUNTED);

@@ -21,20 +21,20 @@ mod reaping;
 mod timers;
 mod writers;
 
+/// The scenes whose key is a Redis key.
+const OF_REDIS: [&[Scene]; 3] = [redis::scenes::SCENES, redis::scenes::expiries::SCENES, sickness::scenes::SCENES];
+
 fn all() -> impl Iterator<Item = &'static Scene> {
-    let of_modes = [maps::scenes::SCENES, redis::scenes::SCENES, sickness::scenes::SCENES];
+    let of_modes = [maps::scenes::SCENES].into_iter().chain(OF_REDIS);
     let of_regions = [
         regions::scenes::SCENES,
+        regions::scenes::expiries::SCENES,
         regions::scenes::local::SCENES,
         regions::scenes::parted::SCENES,
         regions::scenes::levels::SCENES,
         regions::scenes::refills::SCENES,
     ];
-    of_modes
-        .into_iter()
-        .chain(of_regions)
-        .chain([disks::SCENES, reaping::SCENES, timers::SCENES, writers::SCENES])
-        .flatten()
+    of_modes.chain(of_regions).chain([disks::SCENES, reaping::SCENES, timers::SCENES, writers::SCENES]).flatten()
 }
 
 /// The names of all scenes.
@@ -46,11 +46,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 pub fn play(name: &str, options: Options) -> Option<Outcome> {
     let is_named = |(known, ..): &&Scene| *known == name;
     let (_, set, script) = all().find(is_named)?;
-    let mut stage = Stage::new(
-        *set,
-        redis::scenes::SCENES.iter().chain(sickness::scenes::SCENES).any(|scene| is_named(&scene)),
-        options,
-    );
+    let mut stage = Stage::new(*set, OF_REDIS.into_iter().flatten().any(|scene| is_named(&scene)), options);
     script(&mut stage);
     Some(stage.end())
 }

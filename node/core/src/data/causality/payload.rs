@@ -86,7 +86,7 @@ pub enum Part {
 /// The time to live of one generation of a Redis key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Expiry {
-    /// When it was chosen, as in [`Kind::Timed`]. It is 0 if nobody chose it, and so loses to any that was.
+    /// When it was chosen, as in [`Kind::Timed`]. If nobody chose it, it is just after the entries that its writer saw, or 0.
     pub time: u64,
     /// In milliseconds since 1970; `u64::MAX` is never.
     pub until_ms: u64,

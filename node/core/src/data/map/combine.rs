@@ -13,6 +13,7 @@ use super::{Baselines, actor_count_of, checkpoint, expiry, items, payload};
 use crate::base::id::{Incarnation, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Actor, Context, Dot, Epoch, Item, Part, Payload, State, Sum};
+use crate::data::redis::heeds_later_entries;
 
 /// A map is worth a round when it has so many more useless dots and writers than useful ones. That keeps a lone
 /// counter below 1 KiB.
@@ -26,6 +27,8 @@ struct Lifetimes<'a> {
     baselines: Baselines,
     /// The names of the fields and shares of a Redis key. Each begins with the name of its expiry entry.
     names: BTreeSet<&'a Bytes>,
+    /// The first of them, if all later expiry entries count for it.
+    oldest_joint: Option<&'a Bytes>,
 }
 
 impl Lifetimes<'_> {
@@ -33,13 +36,15 @@ impl Lifetimes<'_> {
         let (baselines, has_expiry) = (Baselines::of(state), state.dots().any(|(_, payload)| is_expiry(payload)));
         let living =
             items(state).take_while(|_| has_expiry).filter(|(_, payload, _)| baselines.lives_until(payload) > 0);
-        Lifetimes { names: living.map(|(_, _, item)| &item.name).collect(), baselines }
+        let names: BTreeSet<&Bytes> = living.map(|(_, _, item)| &item.name).collect();
+        Lifetimes { oldest_joint: names.first().copied().filter(|it| heeds_later_entries(state, it)), names, baselines }
     }
 
-    /// An expiry entry is needed for as long as its generation has items.
+    /// An expiry entry is needed for as long as it counts for any item.
     fn until(&self, payload: &Payload) -> u64 {
         let has_items = |item: &Item| {
             self.names.range::<&Bytes, _>(&item.name..).next().is_some_and(|name| name.starts_with(&item.name))
+                || self.oldest_joint.is_some_and(|oldest| *oldest < item.name)
         };
         if is_expiry(payload) && payload.item().is_some_and(has_items) {
             u64::MAX

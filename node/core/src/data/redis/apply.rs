@@ -2,34 +2,39 @@
 //!
 //! - A write covers all that does not show, and leaves a baseline for each count, also for an expired one. Otherwise a
 //!   concurrent extension would bring them back.
-//! - A write that adds an item copies its expiry entry, with the old time. So no item travels without its time to live,
-//!   and `INCR` never undoes an `EXPIRE`.
-//! - `EXPIRE` and `PERSIST` write only expiry entries, so a session's touch never undoes a logout.
-//! - The expiry entry of a generation that was once stored without a time to live outlasts its items. Otherwise a
-//!   replica that has missed it would bring the generation back for ever.
+//! - A transaction without edits is no write. What has expired here may have been prolonged elsewhere.
+//! - `expiries` has the rules for expiry entries.
 //!
 //! Invariant: a state that changes gets at least one item with the id of the request.
 
+pub(super) mod expiries;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{BufMut, Bytes, BytesMut};
-use twox_hash::XxHash3_64;
+use bytes::Bytes;
 
+use super::decimal::Decimal;
 use super::draft::{Draft, Edit};
-use super::view::{Generation, View};
+use super::generation::{Generation, is_fraction};
+use super::view::View;
 use crate::base::planted::{Bug, planted};
-use crate::data::causality::{Dot, Expiry, Item, Part, Payload, State, Sum, Timestamp, put_actor};
-use crate::data::map::whole::LEADER;
+use crate::data::causality::{Actor, Dot, Item, Part, Payload, State, Sum, Timestamp};
 use crate::data::map::{Author, Baselines, items, payload};
 
-/// The most expiry entries that outlast their items until reaping. The oldest stay, because a cut begins at their time.
-pub(super) const LONE_EXPIRIES_MAX: usize = 256;
+/// A writer drops the baselines of its own counts, but only if it hears of them. So others keep them for only so many of
+/// its generations. It could go on with an earlier count only if all these had shown together with that.
+const BASELINE_GENERATIONS_MAX: usize = 3;
 
 /// The state after the edits of `draft`, which began as the value of `view`; `None` if nothing changes.
-pub(super) fn apply(before: &State, view: &View, draft: &Draft, author: Author) -> Option<State> {
+/// `is_joint`: whether all who hold the key know joint generations and end markers.
+pub(super) fn apply(before: &State, view: &View, draft: &Draft, author: Author, is_joint: bool) -> Option<State> {
+    if draft.edits.is_empty() && draft.has_rivals && !planted(Bug::IdleCommandCovers) {
+        return None;
+    }
     let latest = if planted(Bug::RedisTimeOnlyFromClock) { 0 } else { view.time };
     let (counter, time) = (before.top(author.actor), Timestamp::stored_after(latest, author.clock.wall_ms));
-    let mut writing = Writing { before, view, author, counter, time, stays: BTreeSet::new(), new: Vec::new() };
+    let mut writing =
+        Writing { before, view, author, is_joint, counter, time, stays: BTreeSet::new(), new: Vec::new() };
     let edits = &draft.edits;
     let is_kept = |name: &Bytes| !edits.is_cleared && edits.names.get(name).is_none_or(|edit| !edit.removes);
     let kept = || view.shown.iter().filter(|(_, (_, name))| is_kept(name));
@@ -44,7 +49,7 @@ pub(super) fn apply(before: &State, view: &View, draft: &Draft, author: Author) 
     let continued = joined.map(|generation| writing.write_names(generation, &edits.names)).unwrap_or_default();
     writing.write_baselines(&continued);
     let chosen = edits.has_chosen_expiry.then(|| draft.expires_ms().unwrap_or(u64::MAX));
-    writing.write_expiries(kept().map(|(_, (generation, _))| *generation).chain(joined).collect(), joined, chosen);
+    writing.write_expiries(&kept().map(|(_, (generation, _))| *generation).chain(joined).collect(), joined, chosen);
     writing.finish()
 }
 
@@ -53,6 +58,7 @@ struct Writing<'a> {
     before: &'a State,
     view: &'a View,
     author: Author,
+    is_joint: bool,
     /// The counter of the author's last dot.
     counter: u64,
     /// The time of all that is new.
@@ -67,10 +73,7 @@ impl Writing<'_> {
         if planted(Bug::OneGenerationForEver) {
             return Generation { born: 0, id: 0, kind };
         }
-        let mut dot = BytesMut::new();
-        put_actor(&mut dot, self.author.actor);
-        dot.put_u64(self.counter + 1);
-        Generation { born: self.time, id: XxHash3_64::oneshot(&dot), kind }
+        Generation::new(self.time, Dot { actor: self.author.actor, counter: self.counter + 1 }, kind, self.is_joint)
     }
 
     /// Returns the dots of the author's counts that go on under new ones.
@@ -83,13 +86,11 @@ impl Writing<'_> {
                 },
             )
             .collect();
+        for (name, field) in names.iter().filter_map(|(name, edit)| Some((name, edit.field.clone()?))) {
+            self.mint(generation.qualify(name), Part::Field { time: self.time }, field);
+        }
         let mut continued = BTreeSet::new();
-        for (name, Edit { field, amount, .. }) in names {
-            let name = generation.qualify(name);
-            if let Some(field) = field {
-                self.mint(name.clone(), Part::Field { time: self.time }, field.clone());
-            }
-            let Some(amount) = *amount else { continue };
+        for (name, amount) in self.amounts(generation, names) {
             let next = Dot { actor: self.author.actor, counter: self.counter + 1 };
             let (start, total) = own.get(&name).map_or((next, 0), |(_, sum)| (sum.start, sum.total));
             continued.extend(own.get(&name).map(|(dot, _)| *dot));
@@ -98,6 +99,29 @@ impl Writing<'_> {
         }
         self.stays.retain(|dot| !continued.contains(dot));
         continued
+    }
+
+    /// What the edits add to each count. The fractions of a name carry over into its whole part, so their sum stays
+    /// below one, and has room for about 90 that were written concurrently.
+    fn amounts(&self, generation: Generation, names: &BTreeMap<Bytes, Edit>) -> Vec<(Bytes, i64)> {
+        let (baselines, mut fractions, mut amounts) = (Baselines::of(self.before), BTreeMap::new(), Vec::new());
+        for (_, _, item) in items(self.before).filter(|(dot, _, it)| is_fraction(&it.name) && self.stays.contains(dot))
+        {
+            let sum: &mut i64 = fractions.entry(&item.name).or_default();
+            *sum = sum.wrapping_add(baselines.share(item).unwrap_or(0));
+        }
+        for (name, edit) in names {
+            let Some(mut amount) = edit.amount else { continue };
+            if let Some(fraction) = edit.fraction {
+                let name = generation.qualify_fraction(name);
+                let old = fractions.get(&name).copied().filter(|_| !planted(Bug::FractionsNotCarried)).unwrap_or(0);
+                let (carry, new) = Decimal::new(0, old).plus(Decimal::new(0, fraction)).parts();
+                amount = amount.wrapping_add(carry);
+                amounts.push((name, new.wrapping_sub(old)));
+            }
+            amounts.push((generation.qualify(name), amount));
+        }
+        amounts
     }
 
     /// Leaves a baseline for each count that goes. Only the writer of a count knows that it is over, and needs none.
@@ -113,45 +137,37 @@ impl Writing<'_> {
                 self.mint(item.name.clone(), Part::Baseline(sum), Bytes::new());
             }
         }
+        let outdated = self.outdated_generations();
         for (dot, _, item) in items(self.before) {
             if let Part::Baseline(seen) = item.part
                 && !renewed.contains(&seen.start)
-                && (seen.start.actor != self.author.actor || running.contains(&seen.start))
+                && (running.contains(&seen.start)
+                    || (seen.start.actor != self.author.actor
+                        && !outdated.contains(&(seen.start.actor, Generation::of(&item.name)))))
             {
                 self.stays.insert(dot);
             }
         }
     }
 
-    /// `living`: the generations that have items now. `joined`: that of the new ones. `chosen`: their new deadline.
-    fn write_expiries(&mut self, living: BTreeSet<Generation>, joined: Option<Generation>, chosen: Option<u64>) {
-        let mut renewed = BTreeSet::new();
-        for generation in living.iter().copied() {
-            let old = self.view.expiry_of(generation);
-            let is_new = Some(generation) == joined && joined != self.view.current;
-            let entry = match chosen {
-                Some(until_ms) => {
-                    let was_endless = until_ms == u64::MAX || (old.was_endless && !is_new);
-                    Expiry { time: self.time, until_ms, was_endless }
-                }
-                None if is_new => Expiry::NONE,
-                None if Some(generation) != joined || planted(Bug::ExpiryEntryNotCopied) => continue,
-                None => Expiry { time: if planted(Bug::CopiedExpiryIsNewer) { self.time } else { old.time }, ..old },
-            };
-            renewed.insert(generation);
-            self.mint(generation.qualify(&[]), Part::Expiry(entry), Bytes::new());
-        }
-        let may_outlast = self.author.actor != LEADER && !planted(Bug::LoneExpiryCovered);
-        let lone = self.view.expiries.iter().filter(|(generation, entry)| {
-            may_outlast && entry.was_endless && entry.until_ms < u64::MAX && !living.contains(generation)
-        });
-        let lone: BTreeSet<Generation> = lone.map(|(generation, _)| *generation).take(LONE_EXPIRIES_MAX).collect();
-        for (dot, _, item) in items(self.before).filter(|(_, _, item)| matches!(item.part, Part::Expiry(_))) {
-            let Some((generation, _)) = Generation::split(&item.name) else { continue };
-            if lone.contains(&generation) || (living.contains(&generation) && !renewed.contains(&generation)) {
-                self.stays.insert(dot);
+    /// The generations with baselines that each writer has left long ago.
+    fn outdated_generations(&self) -> BTreeSet<(Actor, Option<Generation>)> {
+        let (mut by_age, mut outdated) = (BTreeSet::new(), BTreeSet::new());
+        for (_, _, item) in items(self.before).take_while(|_| self.is_joint && !planted(Bug::BaselinesPileUp)) {
+            if let Part::Baseline(seen) = item.part {
+                by_age.insert((seen.start.actor, seen.upto, Generation::of(&item.name)));
             }
         }
+        let mut recent = BTreeMap::<Actor, BTreeSet<_>>::new();
+        for (actor, _, generation) in by_age.into_iter().rev() {
+            let recent = recent.entry(actor).or_default();
+            if recent.len() < BASELINE_GENERATIONS_MAX {
+                recent.insert(generation);
+            } else if !recent.contains(&generation) {
+                outdated.insert((actor, generation));
+            }
+        }
+        outdated
     }
 
     fn finish(mut self) -> Option<State> {

@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use super::draft::Draft;
 use super::{Allowance, Frame, Step};
+use crate::base::feature::Feature;
 use Access::{Add, Change, Read, Replace};
 use Allowance::{Conditions, Counters};
 
@@ -26,6 +27,8 @@ pub struct Command {
     pub needs: Option<Allowance>,
     /// How it differs from that of Redis.
     pub note: &'static str,
+    /// What the nodes must have, if the first release with Redis keys lacked it.
+    feature: Option<Feature>,
     access: Access,
     keys: Keys,
     run: fn(&mut Draft, &str, &[Bytes]) -> Result<Frame, Frame>,
@@ -83,7 +86,7 @@ const fn command(
     access: Access,
     run: fn(&mut Draft, &str, &[Bytes]) -> Result<Frame, Frame>,
 ) -> Command {
-    Command { name, arity, needs: None, note: "", access, keys: Keys::First, run }
+    Command { name, arity, needs: None, note: "", feature: None, access, keys: Keys::First, run }
 }
 
 /// All commands for keys. The most frequent ones come first.
@@ -94,6 +97,7 @@ pub static COMMANDS: &[Command] = &[
     command("INCRBY", 3, Add, strings::increment).needing(Counters),
     command("DECR", 2, Add, strings::increment).needing(Counters),
     command("DECRBY", 3, Add, strings::increment).needing(Counters),
+    command("INCRBYFLOAT", 3, Add, strings::increment_by_float).of_floats(),
     command("SETEX", 4, Replace, strings::set_expiring),
     command("PSETEX", 4, Replace, strings::set_expiring),
     command("SETNX", 3, Add, strings::set_if_missing).needing(Conditions),
@@ -122,6 +126,7 @@ pub static COMMANDS: &[Command] = &[
     command("HMSET", -4, Add, collections::put_fields),
     command("HSETNX", 4, Add, collections::put_if_missing).needing(Conditions),
     command("HINCRBY", 4, Add, collections::increment).needing(Counters),
+    command("HINCRBYFLOAT", 4, Add, collections::increment_by_float).of_floats(),
     command("HDEL", -3, Change, collections::remove),
     command("HGET", 3, Read, collections::get),
     command("HMGET", -3, Read, collections::get_many),
@@ -141,6 +146,15 @@ pub static COMMANDS: &[Command] = &[
     command("SSCAN", -3, Read, collections::scan).noting("one page has all"),
 ];
 
+/// It is not among [`COMMANDS`], because its key is not its first word.
+pub(super) static MEMORY_USAGE: Command =
+    Command { feature: Some(Feature::MemoryUsage), ..command("MEMORY|USAGE", -2, Read, usage) };
+
+/// The call of `MEMORY USAGE` with the words that follow these two. Errors: there is no key.
+pub fn memory_usage(words: Vec<Bytes>) -> Result<Call, Frame> {
+    MEMORY_USAGE.call(words)
+}
+
 impl PartialEq for Command {
     fn eq(&self, other: &Command) -> bool {
         self.name == other.name
@@ -156,6 +170,13 @@ impl Command {
 
     const fn noting(self, note: &'static str) -> Command {
         Command { note, ..self }
+    }
+
+    const fn of_floats(self) -> Command {
+        Command {
+            feature: Some(Feature::FloatCounts),
+            ..self.needing(Counters).noting("17 decimal places, within ±2^53")
+        }
     }
 
     const fn of(self, keys: Keys) -> Command {
@@ -218,6 +239,11 @@ impl Command {
         Ok(Call { steps: words.chunks(width).filter_map(step).collect(), combine })
     }
 
+    /// The refusal for a command that some holder of the key does not know yet.
+    pub(crate) fn why_unavailable(&self, holder_without: &dyn Fn(Feature) -> Option<String>) -> Option<String> {
+        Some(format!("{} is not available yet: {}", self.name, holder_without(self.feature?)?))
+    }
+
     /// What the database must allow for these words, which follow the key.
     pub(super) fn needs_for(&self, words: &[Bytes]) -> Option<Allowance> {
         self.needs.or((self.name == "SET" && strings::has_condition(words)).then_some(Conditions))
@@ -270,6 +296,7 @@ pub fn integer(text: &[u8]) -> Option<i64> {
     str::from_utf8(text).ok().filter(|_| is_plain)?.parse().ok()
 }
 
+const NO_FLOAT: &str = "value is not a valid float";
 const NO_NUMBER: &str = "value is not an integer or out of range";
 
 pub(super) fn number(word: &[u8]) -> Result<i64, Frame> {
@@ -285,6 +312,20 @@ fn delete(draft: &mut Draft, _: &str, _: &[Bytes]) -> Result<Frame, Frame> {
     let existed = draft.value.is_some();
     draft.clear();
     Ok(existed.into())
+}
+
+/// The bytes of one copy of the key's state, if a single write had made it. All fields count, whatever `SAMPLES` says.
+fn usage(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    const STATE_BYTES: usize = 109;
+    const FIELD_BYTES: usize = 67;
+    for option in words.chunks(2) {
+        match option {
+            [name, count] if name.eq_ignore_ascii_case(b"SAMPLES") && number(count)? >= 0 => {}
+            _ => return Err(Frame::syntax_error()),
+        }
+    }
+    let bytes = draft.value.as_ref().map(|value| STATE_BYTES + FIELD_BYTES * value.fields.len() + value.size());
+    Ok(bytes.map_or(Frame::Nil, Frame::count))
 }
 
 fn type_of(draft: &mut Draft, _: &str, _: &[Bytes]) -> Result<Frame, Frame> {

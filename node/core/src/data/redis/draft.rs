@@ -7,10 +7,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::decimal::{Decimal, Unfit};
 use super::{Frame, Interrupt, Type, Value, integer};
 use crate::base::config::Limits;
 use crate::base::planted::{Bug, planted};
 use crate::data::map::COUNT_MAX;
+
+const BEYOND_COUNT_MAX: &str = "increment or decrement would overflow the limit of driftkv, which is 2^53";
 
 /// The value of a key as the next command finds it.
 #[derive(Clone, Debug)]
@@ -47,6 +50,8 @@ pub(super) struct Edit {
     pub(super) removes: bool,
     pub(super) field: Option<Bytes>,
     pub(super) amount: Option<i64>,
+    /// The decimal places that go with the amount, as [`Decimal::parts`] has them.
+    pub(super) fraction: Option<i64>,
     /// Whether the transaction has brought the name. Its remove then leaves no edit, so edits stay within the limits too.
     is_new: bool,
 }
@@ -54,6 +59,11 @@ pub(super) struct Edit {
 impl Edits {
     fn of(&mut self, name: Bytes, is_known: bool) -> &mut Edit {
         self.names.entry(name).or_insert(Edit { is_new: !is_known, ..Edit::default() })
+    }
+
+    /// A delete is an edit even if it has found no key.
+    pub(super) fn is_empty(&self) -> bool {
+        !self.is_cleared && self.names.is_empty() && !self.has_chosen_expiry
     }
 
     /// Whether they write a field or a count.
@@ -113,19 +123,21 @@ impl Draft {
             let is_known = value.fields.insert(name.clone(), field.clone()).is_some();
             if !is_known || kind != Type::Set || self.has_rivals {
                 let edit = self.edits.of(name, is_known);
-                (edit.removes, edit.field, edit.amount) = (true, Some(field), None);
+                (edit.removes, edit.field, edit.amount, edit.fraction) = (true, Some(field), None, None);
                 self.has_written = true;
             }
         }
         Ok(added)
     }
 
-    /// Begins a new generation with this value.
+    /// Begins a new generation with this value. To have no expiry is a choice too, which wins against older ones.
     pub(super) fn replace(&mut self, Value { kind, fields, expires_ms }: Value) -> Result<(), Frame> {
         let mut next = Draft::new(None, self.wall_ms, self.limits, self.has_rivals);
         next.clear();
         next.put(kind, fields).inspect_err(|_| self.interrupt = next.interrupt.take())?;
-        expires_ms.into_iter().for_each(|at_ms| next.expire(Some(at_ms)));
+        if expires_ms.is_some() || !planted(Bug::SetChoosesNoExpiry) {
+            next.expire(expires_ms);
+        }
         let has_written = self.has_written || next.value.is_some();
         *self = Draft { interrupt: self.interrupt.take(), has_written, match_steps: self.match_steps, ..next };
         Ok(())
@@ -137,14 +149,50 @@ impl Draft {
         let sum = count.ok_or_else(|| Frame::error(no_number))?.checked_add(amount);
         let sum = sum.ok_or_else(|| Frame::error("increment or decrement would overflow"))?;
         if sum.unsigned_abs().max(amount.unsigned_abs()) > COUNT_MAX {
-            return Err(self.exceed("increment or decrement would overflow the limit of driftkv, which is 2^53"));
+            return Err(self.exceed(BEYOND_COUNT_MAX));
         }
-        let fields = BTreeMap::from([(name.clone(), Bytes::from(sum.to_string()))]);
+        let added = self.store_sum(kind, name, sum.to_string().into())?.amount.get_or_insert(0);
+        *added = added.wrapping_add(amount);
+        Ok(sum)
+    }
+
+    /// The same for the text of a number that may have decimal places.
+    pub(super) fn add_decimal(
+        &mut self,
+        kind: Type,
+        name: &Bytes,
+        amount: &[u8],
+        no_number: &str,
+    ) -> Result<Bytes, Frame> {
+        let old = self.fields(kind)?.get(name).map_or(Ok(Decimal::default()), |field| Decimal::parse(field));
+        let (sum, amount) = match (old, Decimal::parse(amount)) {
+            (Err(Unfit::NoNumber), _) | (_, Err(Unfit::NoNumber)) => return Err(Frame::error(no_number)),
+            (Err(Unfit::Infinite), _) | (_, Err(Unfit::Infinite)) => {
+                return Err(Frame::error("increment would produce NaN or Infinity"));
+            }
+            (Ok(old), Ok(amount)) if amount.is_within(COUNT_MAX) && old.plus(amount).is_within(COUNT_MAX) => {
+                (Bytes::from(old.plus(amount).to_string()), amount)
+            }
+            _ => return Err(self.exceed(BEYOND_COUNT_MAX)),
+        };
+        if self.has_rivals {
+            let edit = self.store_sum(kind, name, sum.clone())?;
+            let (whole, fraction) =
+                Decimal::new(edit.amount.unwrap_or(0), edit.fraction.unwrap_or(0)).plus(amount).parts();
+            (edit.amount, edit.fraction) = (Some(whole), Some(fraction));
+        } else {
+            self.put(kind, BTreeMap::from([(name.clone(), sum.clone())]))?;
+        }
+        Ok(sum)
+    }
+
+    /// Gives a name the result of an increment, and returns the edit that must get the amount.
+    fn store_sum(&mut self, kind: Type, name: &Bytes, sum: Bytes) -> Result<&mut Edit, Frame> {
+        let fields = BTreeMap::from([(name.clone(), sum)]);
         let is_known = self.make_room(kind, &fields)? == 0;
         self.value.get_or_insert(Value { kind, fields: BTreeMap::new(), expires_ms: None }).fields.extend(fields);
-        let added = self.edits.of(name.clone(), is_known).amount.get_or_insert(0);
-        (*added, self.has_written) = (added.wrapping_add(amount), true);
-        Ok(sum)
+        self.has_written = true;
+        Ok(self.edits.of(name.clone(), is_known))
     }
 
     /// Removes names, and returns how many of them were there.

@@ -2,6 +2,9 @@
 //! `make test-clients` compares the replies with those of Valkey.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
+mod decimals;
+mod expiries;
+
 use bytes::{Bytes, BytesMut};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -15,7 +18,7 @@ use crate::data::causality::{Actor, Epoch, HybridClock};
 use crate::data::map::{Author, ProvisionalClock};
 use crate::data::record::{Record, describe};
 
-const LINES: [&str; 24] = [
+const LINES: [&str; 26] = [
     "SET k 5",
     "SET k text",
     "SET k 7 PX 20",
@@ -24,6 +27,8 @@ const LINES: [&str; 24] = [
     "INCR k",
     "INCR k",
     "DECRBY k 3",
+    "INCRBYFLOAT k 0.5",
+    "HINCRBYFLOAT k a -1.5",
     "GETEX k PX 40",
     "GETDEL k",
     "DEL k",
@@ -58,19 +63,48 @@ fn write(before: &State, transaction: &Transaction, writer: u64, wall_ms: u64) -
 }
 
 fn try_write(before: &State, transaction: &Transaction, writer: u64, wall_ms: u64) -> Result<Ran, Interrupt> {
-    let author = Author {
-        actor: Actor { incarnation: Incarnation(writer + 1), epoch: Epoch { boot: 1, number: 1 } },
-        request: RequestId(before.hash().into()),
-        update_hash: 1,
-        is_retry: false,
-        wall_ms,
-        expires_ms: None,
-        provisional_clock: ProvisionalClock::default(),
-        clock: HybridClock { wall_ms, has_ticks: true },
+    Writer { id: writer, is_beside_0_4_0: false }.write(before, transaction, wall_ms)
+}
+
+struct Writer {
+    id: u64,
+    is_beside_0_4_0: bool,
+}
+
+impl Writer {
+    fn write(&self, before: &State, transaction: &Transaction, wall_ms: u64) -> Result<Ran, Interrupt> {
+        let author = Author {
+            actor: Actor { incarnation: Incarnation(self.id + 1), epoch: Epoch { boot: 1, number: 1 } },
+            request: RequestId(before.hash().into()),
+            update_hash: 1,
+            is_retry: false,
+            wall_ms,
+            expires_ms: None,
+            provisional_clock: ProvisionalClock::default(),
+            clock: HybridClock { wall_ms, has_ticks: true },
+        };
+        let (key, user) = (&Bytes::from_static(b"k"), &Bytes::new());
+        let context = Context {
+            key,
+            user,
+            limits: Limits::default(),
+            interpreter: None,
+            holder_without: &|_| self.is_beside_0_4_0.then(String::new),
+        };
+        transaction.write(before, author, context)
+    }
+}
+
+/// Runs a transaction as a single server does.
+fn run_plainly(plain: &mut Option<Value>, transaction: &Transaction, wall_ms: u64) -> Vec<Frame> {
+    plain.take_if(|value| value.expires_ms.is_some_and(|at_ms| at_ms <= wall_ms));
+    let mut draft = Draft::new(plain.take(), wall_ms, Limits::default(), true);
+    let run = |step: &Step| {
+        if let Step::Command(command, words) = step { command.run(&mut draft, words) } else { Frame::Nil }
     };
-    let (key, user) = (&Bytes::from_static(b"k"), &Bytes::new());
-    let context = Context { key, user, limits: Limits::default(), interpreter: None };
-    transaction.write(before, author, context)
+    let replies = transaction.steps.iter().map(run).collect();
+    *plain = draft.value;
+    replies
 }
 
 /// The states of three replicas that write and sometimes hear of each other, and their merge.
@@ -109,12 +143,9 @@ proptest! {
         let (mut state, mut plain, mut wall_ms) = (State::default(), None::<Value>, START_MS);
         for (writer, pause_ms, transaction) in turns {
             wall_ms += pause_ms;
-            plain.take_if(|value| value.expires_ms.is_some_and(|at_ms| at_ms <= wall_ms));
-            let mut draft = Draft::new(plain, wall_ms, Limits::default(), true);
-            let run = |step: &Step| if let Step::Command(command, words) = step { command.run(&mut draft, words) } else { Frame::Nil };
-            let replies: Vec<Frame> = transaction.steps.iter().map(run).collect();
+            let replies = run_plainly(&mut plain, &transaction, wall_ms);
             let ran = write(&state, &transaction, writer, wall_ms);
-            (state, plain) = (ran.state.unwrap_or(state), draft.value);
+            state = ran.state.unwrap_or(state);
             prop_assert_eq!((ran.replies, value(&state, wall_ms)), (replies, plain.clone()));
         }
     }
@@ -234,13 +265,16 @@ fn a_key_at_its_limits_can_still_shrink_and_be_overwritten() {
 }
 
 #[test]
-fn a_limiter_whose_members_never_reap_keeps_few_expiry_entries() {
-    let mut state = State::default();
-    for (window, line) in (0..600).flat_map(|window| [(window, "INCR k"), (window, "PEXPIRE k 8")]) {
-        state = write(&state, &Transaction::of(step(line)), 1, START_MS + 10 * window).state.unwrap();
-    }
-    assert_eq!(state.dots().count(), apply::LONE_EXPIRIES_MAX + 2);
-    assert_eq!(reap::reaped(&state, 0, Incarnation(1)).dots().count(), 2);
+fn memory_usage_is_the_size_of_a_state_and_travels_with_writes() {
+    let usage =
+        |line: &'static str| memory_usage(line.split(' ').map(Bytes::from).collect()).unwrap().steps.remove(0).1;
+    let steps = vec![usage("k"), step("HSET k a 1 b text"), usage("k samples 0"), usage("k SAMPLES -1")];
+    let sent = Transaction::decode(Transaction { steps, watched: None }.encode()).unwrap();
+    let Ran { replies, state, .. } = write(&State::default(), &sent, 1, START_MS);
+    assert_eq!(
+        replies,
+        [Frame::Nil, Frame::Integer(2), Frame::count(state.unwrap().encode().len()), Frame::syntax_error()]
+    );
 }
 
 #[test]

@@ -9,12 +9,14 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::apply::apply;
+use super::commands::MEMORY_USAGE;
 use super::draft::Draft;
 use super::{
     Allowance, Command, Frame, Interpreter, Interrupt, Invocation, Outcome, Script, Snapshot, Value, View, put_bytes,
 };
 use crate::base::codec::{Malformed, Reader};
 use crate::base::config::Limits;
+use crate::base::feature::Feature;
 use crate::data::causality::State;
 use crate::data::map::Author;
 use crate::data::map::whole::LEADER;
@@ -58,12 +60,14 @@ pub enum Step {
 }
 
 /// Where a transaction runs.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(crate) struct Context<'a> {
     pub(crate) key: &'a Bytes,
     pub(crate) user: &'a Bytes,
     pub(crate) limits: Limits,
     pub(crate) interpreter: Option<Interpreter>,
+    /// Says who holds the key without having a feature; `None` if all have it.
+    pub(crate) holder_without: &'a dyn Fn(Feature) -> Option<String>,
 }
 
 /// A transaction that has run.
@@ -74,6 +78,8 @@ pub(crate) struct Ran {
     pub(crate) state: Option<State>,
     /// Whether the key is new, or has more bytes or more names.
     pub(crate) has_grown: bool,
+    /// Whether it has written a field or a count.
+    pub(crate) adds_items: bool,
 }
 
 impl Step {
@@ -132,7 +138,7 @@ impl Step {
                 let key = Some(context.key).filter(|_| script.key_count > 0);
                 let Some(interpret) = context.interpreter else { return draft.exceed("this node runs no scripts") };
                 let invocation = Invocation { key: context.key, user: context.user, is_first: !follows_script };
-                match interpret(script, invocation, &mut |words| call_from_script(draft, key, words)) {
+                match interpret(script, invocation, &mut |words| call_from_script(draft, context, key, words)) {
                     Ok(reply) if reply.size() <= context.limits.value_bytes_max as usize + SCRIPT_REPLY_BYTES_MORE => {
                         reply
                     }
@@ -185,7 +191,7 @@ impl Step {
         }
         let (first, key_count) = (r.bytes()?, r.u32()?);
         let words = (0..r.count(4)?).map(|_| r.bytes()).collect::<Result<_, _>>()?;
-        match (kind, Command::find(&first)) {
+        match (kind, Command::find(&first).or((first == MEMORY_USAGE.name).then_some(&MEMORY_USAGE))) {
             (0, Some(command)) => Ok(Step::Command(command, words)),
             (1, _) => Ok(Step::Script(Script { text: first, key_count, arguments: words })),
             _ => Err(Malformed("unknown step")),
@@ -194,10 +200,13 @@ impl Step {
 }
 
 /// A script can decide anything, so it needs no allowance for the commands that it calls.
-fn call_from_script(draft: &mut Draft, key: Option<&Bytes>, mut words: Vec<Bytes>) -> Frame {
+fn call_from_script(draft: &mut Draft, context: Context, key: Option<&Bytes>, mut words: Vec<Bytes>) -> Frame {
     let name = if words.is_empty() { Bytes::new() } else { words.remove(0) };
     let call = match (Command::find(&name), &name.to_ascii_uppercase()[..], words.is_empty()) {
-        (Some(command), ..) => command.call(words),
+        (Some(command), ..) => match command.why_unavailable(context.holder_without) {
+            Some(why) => return draft.exceed(why),
+            None => command.call(words),
+        },
         (None, b"PING", true) => return Frame::Status("PONG".into()),
         (None, b"TIME", true) => {
             let parts = [draft.wall_ms / 1_000, draft.wall_ms % 1_000 * 1_000];
@@ -241,6 +250,11 @@ impl Transaction {
         from_first_read.any(|step| step.is_write() && !step.is_ordered())
     }
 
+    /// Whether nothing but its scripts can add bytes. Only running it then shows whether it needs space.
+    pub(crate) fn grows_only_by_scripts(&self) -> bool {
+        self.steps.iter().all(|step| matches!(step, Step::Script(_)) || !step.may_grow())
+    }
+
     /// Its form in a put.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(32 + self.steps.iter().map(Step::size).sum::<usize>());
@@ -280,7 +294,8 @@ impl Transaction {
             return Ok(Outcome::Aborted);
         }
         let mut draft = Draft::new(snapshot.value, snapshot.wall_ms, limits, false);
-        self.run(&mut draft, Context { key, user: &Bytes::new(), limits, interpreter: None }).map(Outcome::Ran)
+        self.run(&mut draft, Context { key, user: &Bytes::new(), limits, interpreter: None, holder_without: &|_| None })
+            .map(Outcome::Ran)
     }
 
     /// Runs it on `before`.
@@ -293,8 +308,9 @@ impl Transaction {
         let has_grown = has_more(Value::size) || has_more(|value| value.fields.len());
         // `WATCH` must notice a key that has come and gone.
         let is_noticed = draft.has_written && author.actor == LEADER;
-        let state = apply(before, &view, &draft, author).or_else(|| is_noticed.then(|| before.clone()));
-        Ok(Ran { replies, state, has_grown })
+        let is_joint = draft.has_rivals && (context.holder_without)(Feature::JointExpiry).is_none();
+        let state = apply(before, &view, &draft, author, is_joint).or_else(|| is_noticed.then(|| before.clone()));
+        Ok(Ran { replies, state, has_grown, adds_items: draft.edits.adds_items() })
     }
 
     fn run(&self, draft: &mut Draft, context: Context) -> Result<Vec<Frame>, Interrupt> {

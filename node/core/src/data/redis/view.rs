@@ -1,31 +1,23 @@
 //! What a read shows of the state of a Redis key.
 //!
 //! The name of each item begins with its generation, so reaping combines counts only within one.
-//! - An item shows until the deadline in the newest expiry entry of its generation.
-//! - The newest field of a name hides the others, even after it has expired. Otherwise a loser would return.
-//! - Concurrent generations show together, so two first hits both count. The newest one gives the type.
+//! - The generations of the last `life` show together, so two first hits both count. The newest one gives the type.
+//! - The newest field of a name hides the others. Where generations end alone, it does so even after it has expired.
 //! - The value of a name is its field plus its counts. A field that is no number hides them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;
 
-use super::{Type, Value, integer};
+use super::decimal::Decimal;
+use super::generation::{Generation, is_fraction};
+use super::life::{Expiries, Life, expiries};
+use super::{Value, integer};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Dot, Expiry, Item, Kind, Part, Payload, State, put_actor};
 use crate::data::map::{Baselines, expiry, items};
-
-/// One life of a key. `SET` begins one, and so does any write that finds no key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Generation {
-    /// The time of its first write, as fields have it.
-    pub(super) born: u64,
-    /// The hash of its first dot.
-    pub(super) id: u64,
-    pub(super) kind: Type,
-}
 
 /// A state at one time of the wall clock.
 #[derive(Debug, Default)]
@@ -33,73 +25,61 @@ pub(crate) struct View {
     pub(crate) value: Option<Value>,
     /// The fields and counts that make the value, each with its generation and its name.
     pub(super) shown: BTreeMap<Dot, (Generation, Bytes)>,
-    /// The expiry entry that counts for each generation.
-    pub(super) expiries: BTreeMap<Generation, Expiry>,
-    /// The generation that new items join. It lasts longest, and gives the key its time to live.
+    pub(super) expiries: Expiries,
+    /// `None` if each generation ends alone.
+    pub(super) life: Option<Life>,
+    /// The generation that new items join. No other that shows lasts longer.
     pub(super) current: Option<Generation>,
-    /// From when on nothing shows.
-    pub(super) lasts_until_ms: u64,
+    /// The entry after whose deadline nothing shows; `None` if nothing ever does.
+    pub(super) last_expiry: Option<Expiry>,
     /// The latest time in the state.
     pub(super) time: u64,
+    /// The numbers in the value that have fractions among their counts.
+    decimals: Vec<Bytes>,
 }
 
-/// A field or a count that shows unless it has expired, or is of another type.
+/// A field or a count that may show.
 struct Candidate {
     dot: Dot,
     generation: Generation,
     name: Bytes,
-    /// The bytes of a field, or else the amount of a count.
-    content: Result<Bytes, i64>,
+    content: Content,
 }
 
-impl Generation {
-    const BYTES: usize = 17;
+enum Content {
+    Field { time: u64, bytes: Bytes },
+    Count(i64),
+    Fraction(i64),
+}
 
-    /// The generation of an item, and the name that clients know.
-    pub(super) fn split(name: &Bytes) -> Option<(Generation, Bytes)> {
-        let (born, rest) = name.split_first_chunk()?;
-        let (id, rest) = rest.split_first_chunk()?;
-        let (born, id, kind) = (u64::from_be_bytes(*born), u64::from_be_bytes(*id), Type::from_number(*rest.first()?)?);
-        Some((Generation { born, id, kind }, name.slice(Generation::BYTES..)))
-    }
-
-    /// What the items of `name` are called in this generation. Its expiry entry has the empty name.
-    pub(super) fn qualify(self, name: &[u8]) -> Bytes {
-        let mut out = BytesMut::with_capacity(Generation::BYTES + name.len());
-        out.put_u64(self.born);
-        out.put_u64(self.id);
-        out.put_u8(self.kind as u8);
-        out.put_slice(name);
-        out.freeze()
-    }
+/// All that may show under one name.
+#[derive(Default)]
+struct Parts {
+    field: Option<Bytes>,
+    count: Option<i64>,
+    fraction: Option<i64>,
 }
 
 impl View {
     pub(crate) fn of(state: &State, wall_ms: u64) -> View {
-        let mut view = View::default();
-        view.read_expiries(state);
-        let mut candidates = view.candidates(state, wall_ms);
-        view.lasts_until_ms = candidates.iter().map(|it| view.expiry_of(it.generation).until_ms).max().unwrap_or(0);
+        let mut view = View { expiries: expiries(state), ..View::default() };
+        let all = view.candidates(state);
+        let mut candidates = view.winners(all, wall_ms);
+        view.last_expiry = candidates.iter().map(|it| view.expiry_of(it.generation)).max_by_key(|it| it.until_ms);
         candidates.retain(|it| view.expiry_of(it.generation).until_ms > wall_ms);
         let Some(kind) = candidates.iter().map(|it| it.generation).max().map(|newest| newest.kind) else { return view };
-        let mut fields: BTreeMap<Bytes, Bytes> = BTreeMap::new();
-        for Candidate { dot, generation, name, content } in
-            candidates.into_iter().filter(|it| it.generation.kind == kind)
-        {
-            let value = content.or_else(|amount| {
-                let count = fields.get(&name).map_or(Some(0), |field| integer(field)).ok_or(())?;
-                Ok::<_, ()>(count.wrapping_add(amount).to_string().into())
-            });
-            if let Ok(value) = value {
-                fields.insert(name.clone(), value);
-                view.shown.insert(dot, (generation, name));
-            }
-        }
+        candidates.retain(|it| it.generation.kind == kind);
+        let fields = view.show(candidates);
         let generations = view.shown.values().map(|(generation, _)| *generation);
         view.current = generations.max_by_key(|generation| (view.expiry_of(*generation).until_ms, *generation));
         let expires_ms = view.current.and_then(|current| expiry(view.expiry_of(current).until_ms));
         view.value = Some(Value { kind, fields, expires_ms });
         view
+    }
+
+    /// From when on nothing shows of `state`.
+    pub(super) fn lasts_until_ms(state: &State) -> u64 {
+        View::of(state, u64::MAX).last_expiry.map_or(0, |last| last.until_ms)
     }
 
     /// A hash of the dots that show and of the deadline. Writing the same value again gives another one.
@@ -113,10 +93,17 @@ impl View {
             bytes.put_u64(dot.counter);
         }
         value.fields.values().filter_map(|field| integer(field)).for_each(|number| bytes.put_i64(number));
+        self.decimals.iter().for_each(|text| super::put_bytes(&mut bytes, text));
         XxHash3_64::oneshot(&bytes).into()
     }
 
+    /// The entry that ends a generation. It may be that of another one in its life.
     pub(super) fn expiry_of(&self, generation: Generation) -> Expiry {
+        self.life.and_then(|life| life.expiry_of(generation)).unwrap_or_else(|| self.entry_of(generation))
+    }
+
+    /// The newest entry of the generation itself.
+    pub(super) fn entry_of(&self, generation: Generation) -> Expiry {
         self.expiries.get(&generation).copied().unwrap_or(Expiry::NONE)
     }
 
@@ -125,38 +112,88 @@ impl View {
         self.shown.contains_key(&dot)
     }
 
-    fn read_expiries(&mut self, state: &State) {
-        let rank = |it: &Expiry| (if planted(Bug::LongestTtlWins) { 0 } else { it.time }, it.until_ms);
-        for (_, _, item) in items(state) {
-            let (Part::Expiry(found), Some((generation, _))) = (item.part, Generation::split(&item.name)) else {
+    /// Finds the last life, and returns its fields and counts.
+    fn candidates(&mut self, state: &State) -> Vec<Candidate> {
+        let (baselines, mut filled, mut all) = (Baselines::of(state), BTreeSet::new(), Vec::new());
+        for (dot, payload, item) in items(state) {
+            let content = match (item.part, baselines.share(item)) {
+                (Part::Field { time }, _) => {
+                    self.time = self.time.max(time);
+                    Content::Field { time, bytes: payload.value.clone().unwrap_or_default() }
+                }
+                (_, Some(amount)) if is_fraction(&item.name) => Content::Fraction(amount),
+                (_, Some(amount)) => Content::Count(amount),
+                (_, None) => continue,
+            };
+            let Some((generation, name)) = Generation::split(&item.name) else { continue };
+            if filled.insert(generation) {
+                self.expiries.entry(generation).or_insert(Expiry::NONE);
+            }
+            all.push(Candidate { dot, generation, name, content });
+        }
+        self.time = self.expiries.iter().fold(self.time, |time, (of, entry)| time.max(of.born).max(entry.time));
+        self.life = Life::of(&self.expiries, &filled);
+        all.retain(|it| self.life.is_none_or(|life| life.expiry_of(it.generation).is_some()));
+        all
+    }
+
+    /// The newest field of each name, and all counts.
+    fn winners(&self, all: Vec<Candidate>, wall_ms: u64) -> Vec<Candidate> {
+        let (mut newest, mut winners) = (BTreeMap::new(), Vec::new());
+        for candidate in all {
+            let Candidate { dot, generation, content: Content::Field { time, .. }, .. } = candidate else {
+                winners.push(candidate);
                 continue;
             };
-            let known = self.expiries.entry(generation).or_insert(found);
-            let was_endless = known.was_endless || found.was_endless;
-            *known = Expiry { was_endless, ..std::cmp::max_by_key(*known, found, rank) };
-            self.time = self.time.max(found.time).max(generation.born);
+            // Ties end as those of expiry entries do, so the `SET` that gives the value also gives the expiry.
+            let (place, rank) = ((generation.kind, candidate.name.clone()), (time, self.life.map(|_| generation), dot));
+            let competes = !planted(Bug::ExpiredWinnerUnhides) || self.expiry_of(generation).until_ms > wall_ms;
+            if competes && newest.get(&place).is_none_or(|(known, _)| rank >= *known) {
+                newest.insert(place, (rank, candidate));
+            }
+        }
+        winners.extend(newest.into_values().map(|(_, field)| field));
+        winners
+    }
+
+    /// Returns the value of each name, and notes what has made it.
+    fn show(&mut self, candidates: Vec<Candidate>) -> BTreeMap<Bytes, Bytes> {
+        let (mut names, mut texts) = (BTreeMap::<Bytes, Parts>::new(), BTreeSet::new());
+        candidates.iter().for_each(|it| names.entry(it.name.clone()).or_default().add(&it.content));
+        let value_of = |(name, parts): (Bytes, Parts)| {
+            let sum = parts.sum();
+            texts.extend((sum.is_none() && parts.has_counts()).then(|| name.clone()));
+            self.decimals.extend(parts.fraction.and_then(|_| sum.clone()));
+            (name, sum.or(parts.field).unwrap_or_default())
+        };
+        let fields = names.into_iter().map(value_of).collect();
+        let shows = |it: &Candidate| matches!(it.content, Content::Field { .. }) || !texts.contains(&it.name);
+        self.shown = candidates.into_iter().filter(shows).map(|it| (it.dot, (it.generation, it.name))).collect();
+        fields
+    }
+}
+
+impl Parts {
+    fn add(&mut self, content: &Content) {
+        match content {
+            Content::Field { bytes, .. } => self.field = Some(bytes.clone()),
+            Content::Count(amount) => self.count = Some(amount.wrapping_add(self.count.unwrap_or(0))),
+            Content::Fraction(amount) => self.fraction = Some(amount.wrapping_add(self.fraction.unwrap_or(0))),
         }
     }
 
-    /// The newest field of each name, and then all counts.
-    fn candidates(&mut self, state: &State, wall_ms: u64) -> Vec<Candidate> {
-        let (baselines, mut newest, mut counts) = (Baselines::of(state), BTreeMap::new(), Vec::new());
-        for (dot, payload, item) in items(state) {
-            let Some((generation, name)) = Generation::split(&item.name) else { continue };
-            if let Some(amount) = baselines.share(item) {
-                counts.push(Candidate { dot, generation, name, content: Err(amount) });
-            } else if let Part::Field { time } = item.part {
-                self.time = self.time.max(time);
-                let competes = !planted(Bug::ExpiredWinnerUnhides) || self.expiry_of(generation).until_ms > wall_ms;
-                let place = (generation.kind, name.clone());
-                // Dots come in their order, so the later one wins a tie.
-                if competes && newest.get(&place).is_none_or(|(known, _)| time >= *known) {
-                    let content = Ok(payload.value.clone().unwrap_or_default());
-                    newest.insert(place, (time, Candidate { dot, generation, name, content }));
-                }
-            }
-        }
-        newest.into_values().map(|(_, field)| field).chain(counts).collect()
+    fn has_counts(&self) -> bool {
+        self.count.or(self.fraction).is_some()
+    }
+
+    /// `None` if there are no counts, or if the field is no number that they can be added to.
+    fn sum(&self) -> Option<Bytes> {
+        let field = self.field.as_deref().unwrap_or(b"0");
+        let text = match self.fraction {
+            None => self.count?.wrapping_add(integer(field)?).to_string(),
+            Some(units) => Decimal::parse(field).ok()?.plus(Decimal::new(self.count.unwrap_or(0), units)).to_string(),
+        };
+        Some(text.into())
     }
 }
 
@@ -168,4 +205,12 @@ pub(crate) fn describe(view: &View, payload: &Payload) -> Payload {
     };
     let until_ms = if let Part::Expiry(own) = item.part { own.until_ms } else { view.expiry_of(generation).until_ms };
     Payload { expires_ms: expiry(until_ms), kind: Kind::Item(Arc::new(Item { name, ..*item })), ..payload.clone() }
+}
+
+/// The number in a count of decimal places, or in its baseline.
+pub(crate) fn fraction_in(payload: &Payload) -> Option<String> {
+    match payload.item().filter(|item| is_fraction(&item.name))?.part {
+        Part::ActorCount(sum) | Part::Baseline(sum) => Some(Decimal::new(0, sum.total).to_string()),
+        _ => None,
+    }
 }

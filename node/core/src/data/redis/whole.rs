@@ -21,6 +21,6 @@ pub(crate) fn version(state: &State, wall_ms: u64) -> u128 {
 
 /// The payload that holds `key`.
 pub(crate) fn wrap(key: &State, request: RequestId, update_hash: u64) -> Payload {
-    let until_ms = View::of(key, u64::MAX).lasts_until_ms;
+    let until_ms = View::lasts_until_ms(key);
     enclose((until_ms > 0).then_some(key), request, update_hash, expiry(until_ms))
 }

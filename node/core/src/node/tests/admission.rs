@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::quotas::{redis, set};
+use super::quotas::{redis, script, set};
 use super::reads::{delete, sized, three};
 use super::{Net, five, put_of, value};
 use crate::base::config::Mode;
@@ -182,6 +182,34 @@ fn a_read_that_would_have_to_write_is_refused_if_the_log_has_no_space() {
         net.pass(100);
         assert!(net.replies[&100].is_ok() && is_refused(&net, 101), "{mode:?}: {:?}", net.replies);
         assert_eq!(net.stores[node].written(Space::Data).len(), 1);
+    }
+}
+
+/// Whether the disks take a script with this command. Like a listener, it repeats what has met a change of the first owner.
+fn is_taken(net: &mut Net, node: usize, line: &'static str) -> bool {
+    let token = net.replies.len() as u64 + 1;
+    let put = Put { request: RequestId(token.into()), ..script(net, line) };
+    net.put(node, token, put);
+    net.pass(100);
+    match &net.replies[&token] {
+        Ok(_) => true,
+        Err(Failure::DiskFull { .. }) => false,
+        Err(Failure::NotReady(_) | Failure::NotResponsible) if token < 20 => is_taken(net, node, line),
+        Err(other) => panic!("{line}: {other:?}"),
+    }
+}
+
+#[test]
+fn full_disks_judge_a_script_by_its_effect() {
+    for (mode, quarters, node) in
+        [(Mode::Leaderless, 1, 0), (Mode::Leaderless, 3, 1), (Mode::Leader, 1, 0), (Mode::Leader, 3, 1)]
+    {
+        let mut net = three(mode);
+        assert!(is_taken(&mut net, node, "SET k me"));
+        fill(&mut net, &[0, 1, 2], quarters);
+        let lines = ["SET k you", "GET k", "SETNX k you", "EXPIRE k 100", "DEL k", "INCR k"];
+        let taken = lines.map(|line| is_taken(&mut net, node, line));
+        assert_eq!(taken, [false, true, true, true, true, false], "{mode:?} with {quarters} quarters");
     }
 }
 

@@ -39,6 +39,22 @@ fn redis_keys_are_refused_beside_0_3_0_and_served_beside_0_4_0() {
 }
 
 #[test]
+fn a_script_cannot_store_decimal_places_beside_0_4_0() {
+    let mut net = beside(LEVEL_OF_0_4_0);
+    net.nodes[2].shared.settings.level = LEVEL_OF_0_4_0;
+    let process = net.nodes[2].process();
+    net.input(1, Input::LinkUp { peer: Incarnation(3), process, synced: CommitNo(0), level: LEVEL_OF_0_4_0 });
+    // A new first owner refuses its first request, and asks the members.
+    for token in [1, 2] {
+        let put = Put { request: RequestId(token.into()), ..quotas::script(&mut net, "INCRBYFLOAT k 0.5") };
+        net.put(0, token, put);
+        net.pass(100);
+    }
+    let why = net.replies[&2].as_ref().unwrap_err().to_string();
+    assert!(why.contains("INCRBYFLOAT is not available yet: the node n2 runs an older release"), "{why}");
+}
+
+#[test]
 fn regions_are_refused_beside_0_3_0_and_declared_beside_0_4_0() {
     let [refused, accepted] = [LEVEL_OF_0_3_0, LEVEL_OF_0_4_0].map(|level| {
         let regions = Some(Declaration { name: "eu".to_owned(), ..Declaration::default() });

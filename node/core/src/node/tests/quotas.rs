@@ -5,7 +5,7 @@ use crate::base::buckets::{Bucket, Buckets};
 use crate::base::config::Mode;
 use crate::base::quota::Quota;
 use crate::data::map::{Change, Edit, Update};
-use crate::data::redis::{Command, Transaction};
+use crate::data::redis::{Command, Script, Step, Transaction};
 use crate::placement::layout::Order;
 
 const MODES: [Mode; 2] = [Mode::Leaderless, Mode::Leader];
@@ -53,6 +53,15 @@ pub(super) fn redis(lines: &[&str]) -> Put {
     };
     let transaction = Transaction { steps: lines.iter().map(step).collect(), watched: None };
     Put::of_transaction(Key::redis(b"b", "k"), &transaction, RequestId(0))
+}
+
+/// A script that calls one command. The nodes of `net` learn to run it.
+pub(super) fn script(net: &mut Net, line: &'static str) -> Put {
+    for node in &mut net.nodes {
+        node.shared.settings.interpreter = Some(|script, _, call| Ok(call(script.arguments.clone())));
+    }
+    let script = Script { text: Bytes::new(), key_count: 1, arguments: line.split(' ').map(Bytes::from).collect() };
+    Put::of_transaction(Key::redis(b"b", "k"), &Transaction::of(Step::Script(script)), RequestId(0))
 }
 
 pub(super) fn set(bytes: usize) -> Put {
@@ -117,4 +126,15 @@ fn a_node_that_joins_does_not_take_its_first_partitions_for_the_whole_ring() {
     });
     let highest = estimates.max().unwrap();
     assert!(net.nodes[3].layout().unwrap().is_settled() && (1..=8 * 4 / 3).contains(&highest), "{highest}");
+}
+
+#[test]
+fn a_full_quota_judges_a_script_by_its_effect() {
+    for mode in MODES {
+        let mut net = Net::with_quota(mode, 10_000);
+        assert!(net.takes(set(1)));
+        net.set_quota(1);
+        let puts = ["SET k longer", "EXPIRE k 100", "DEL k"].map(|line| script(&mut net, line));
+        assert_eq!(puts.map(|put| net.takes(put)), [false, true, true], "{mode:?}");
+    }
 }

@@ -10,12 +10,13 @@
 use super::map::author;
 use super::{Change, Computed};
 use crate::base::feature::Feature;
+use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
 use crate::data::applied::value_hash;
 use crate::data::causality::{Actor, Payload, State};
 use crate::data::map::{ProvisionalClock, whole as whole_map};
 use crate::data::record::Record;
-use crate::data::redis::{Context, EncodedTransaction, Outcome, Ran, Transaction, read, whole};
+use crate::data::redis::{Context, EncodedTransaction, Outcome, Ran, Step, Transaction, read, whole};
 use crate::serve::cost::{Cost, SpaceFor};
 use crate::serve::quotas::Growth;
 use crate::serve::replica::Replica;
@@ -26,6 +27,24 @@ use crate::shared::effect::{Achieved, Failure, Put, Reply};
 pub(super) fn check_members(shared: &Shared) -> Result<(), Failure> {
     let Some(old) = shared.member_without(Feature::Redis) else { return Ok(()) };
     Err(Failure::InvalidArgument(format!("{old} runs a release without Redis keys; upgrade all nodes first")))
+}
+
+/// Refuses a transaction with a command that some holder of its key does not know. That may be the one who would run it.
+pub(super) fn check(shared: &Shared, key: &Key, transaction: &EncodedTransaction) -> Result<(), Failure> {
+    check_members(shared)?;
+    // No command is newer than these, so most transactions need not be decoded.
+    if shared.holders_have(Feature::FloatCounts, &key.bucket_name()) {
+        return Ok(());
+    }
+    let why = decode(transaction)?.steps.iter().find_map(|step| match step {
+        Step::Command(command, _) => command.why_unavailable(&|feature| holder_without(shared, key, feature)),
+        Step::Script(_) | Step::Restore { .. } => None,
+    });
+    why.map_or(Ok(()), |why| Err(Failure::InvalidArgument(why)))
+}
+
+fn holder_without(shared: &Shared, key: &Key, feature: Feature) -> Option<String> {
+    shared.holder_without(feature, &key.bucket_name()).filter(|_| !planted(Bug::RedisRulesDoNotWait))
 }
 
 /// Runs a transaction on this owner's record, into which its read was merged.
@@ -92,11 +111,18 @@ fn run(
     let shared = &*replica.shared;
     let author = author(shared, put, actor, ProvisionalClock::default(), shared.wall_ms());
     let limits = shared.settings.cluster.limits;
-    let context = Context { key: put.key.key(), user: &put.user, limits, interpreter: shared.settings.interpreter };
-    let Ran { replies, state, has_grown } = transaction.write(before, author, context)?;
+    let context = Context {
+        key: put.key.key(),
+        user: &put.user,
+        limits,
+        interpreter: shared.settings.interpreter,
+        holder_without: &|feature| holder_without(shared, &put.key, feature),
+    };
+    let Ran { replies, state, has_grown, adds_items } = transaction.write(before, author, context)?;
     let grown = state.as_ref().filter(|_| has_grown);
     let growth = grown.and_then(|after| replica.quotas.measure(put, || Growth::of_items(before, after)));
-    let cost = Cost { growth, space: state.is_some().then_some(SpaceFor::Write) };
+    let space = if adds_items && transaction.grows_only_by_scripts() { SpaceFor::Value } else { SpaceFor::Write };
+    let cost = Cost { growth, space: state.is_some().then_some(space) };
     Ok(Computed { change: state, cost, reply: Some(reply(Outcome::Ran(replies))) })
 }
 

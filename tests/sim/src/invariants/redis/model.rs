@@ -52,6 +52,11 @@ impl Model {
         model
     }
 
+    /// Whether the transaction has done nothing to the key.
+    pub fn is_idle(&self) -> bool {
+        !self.is_cleared && !self.has_chosen_expiry && self.removed.is_empty() && self.added.is_empty()
+    }
+
     /// Whether a client that hears these replies has heard the right ones.
     pub fn has_replies(&self, replies: &[Frame]) -> bool {
         let is_same = |(own, other): (&Frame, &Frame)| match (own, other) {
@@ -86,17 +91,16 @@ impl Model {
 
     fn set(&mut self, value: &Bytes, options: &[Bytes]) -> Result<Frame, &'static str> {
         let keeps_ttl = options.last().is_some_and(|option| option == "KEEPTTL");
-        let mut expires_ms = match options {
+        let expires_ms = match options {
             [.., unit, time] => Some(self.deadline(unit, time)),
             _ => self.expires_ms().filter(|_| keeps_ttl),
         };
-        if keeps_ttl && self.field(Type::String, &Bytes::new()).is_ok() {
-            expires_ms = None;
-        } else {
+        let is_anew = !keeps_ttl || self.field(Type::String, &Bytes::new()).is_err();
+        if is_anew {
             self.clear();
         }
         self.put(Type::String, &Bytes::new(), value)?;
-        if expires_ms.is_some() {
+        if is_anew {
             self.expire(expires_ms);
         }
         Ok(Frame::OK)
@@ -119,12 +123,14 @@ impl Model {
 
     /// Returns whether the name was there.
     fn remove(&mut self, kind: Type, name: &Bytes) -> Result<bool, &'static str> {
-        let was_there = self.field(kind, name)?.is_some();
+        if self.field(kind, name)?.is_none() {
+            return Ok(false);
+        }
         self.forget(name);
         if self.value.as_ref().is_some_and(|value| value.fields.is_empty()) {
             self.clear();
         }
-        Ok(was_there)
+        Ok(true)
     }
 
     /// Returns whether the key existed.

@@ -3,10 +3,14 @@
 //! Each text is written once, and each number is another power of four. So the bytes alone say which writes show,
 //! and how often. Source: docs/design.md, Redis keys.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
+use driftkv_core::causality::Timestamp;
 use driftkv_core::map::Content;
 use driftkv_core::redis::{Type, Value};
 
+use super::laws::Generation;
 use super::model::number;
 use super::story::{Fate, Item, Story, Ttl, Writes};
 use crate::invariants::Invariant;
@@ -15,16 +19,67 @@ use crate::invariants::values::Broken;
 /// A read at one time. It has merged at least the writes in `least`, and at most those in `most`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct View<'a> {
-    pub story: &'a Story,
-    pub least: Writes,
-    pub most: Writes,
+    story: &'a Story,
+    least: Writes,
+    most: Writes,
     pub wall_ms: u64,
+    rule: Rule,
+}
+
+/// When a time to live was chosen, and its deadline.
+type Rank = (u64, u64);
+
+/// How the generations end that a read has merged.
+#[derive(Clone, Copy, Debug)]
+enum Rule {
+    /// Each ends by its own time to live, as in release 0.4.0.
+    Apart,
+    /// Those from this one on end together, and older ones are over. `None`: all are over.
+    Joint(Option<(Generation, Rank)>),
+    /// That depends on what it has merged. No generation before this one has items.
+    Unknown(Option<Generation>),
 }
 
 impl<'a> View<'a> {
     /// The read of a state that has merged exactly these writes.
     pub fn exact(story: &'a Story, seen: Writes, wall_ms: u64) -> View<'a> {
-        View { story, least: seen, most: seen, wall_ms }
+        let view = View { story, least: seen, most: seen, wall_ms, rule: Rule::Apart };
+        View { rule: view.exact_rule(), ..view }
+    }
+
+    /// A read that has merged these writes, and perhaps any others.
+    pub fn at_least(story: &'a Story, least: Writes, wall_ms: u64) -> View<'a> {
+        let view = View { story, least, most: Writes::MAX, wall_ms, rule: Rule::Apart };
+        View { rule: Rule::Unknown(view.filled().min()), ..view }
+    }
+
+    /// The generations that may have items.
+    fn filled(&self) -> impl Iterator<Item = Generation> {
+        self.story
+            .items
+            .iter()
+            .filter(|item| self.may_have(item.fate))
+            .map(|item| self.story.generations[item.generation])
+    }
+
+    /// Plays the generations to a single server, in the order of their births.
+    fn exact_rule(&self) -> Rule {
+        let filled: BTreeSet<Generation> = self.filled().collect();
+        let named =
+            self.story.generations.iter().enumerate().filter(|(_, it)| filled.first().is_some_and(|first| first <= it));
+        let births: BTreeSet<(Generation, Rank)> =
+            named.filter_map(|(at, it)| Some((*it, self.own_ttl(at)?))).collect();
+        if !births.iter().any(|(generation, _)| generation.is_joint()) {
+            return Rule::Apart;
+        }
+        let mut key: Option<(Generation, Rank)> = None;
+        for (generation, own) in births {
+            key.take_if(|(_, ttl)| is_over_at(*ttl, generation));
+            key.take_if(|(_, ttl)| generation.marks_expiry() && ttl.0 <= own.0);
+            key.iter_mut().filter(|(_, ttl)| ttl.0 <= own.0).for_each(|(_, ttl)| *ttl = own);
+            key = key.or(filled.contains(&generation).then_some((generation, own)));
+        }
+        Rule::Joint(key)
     }
 
     /// Returns the places of the items that make `value`.
@@ -43,7 +98,7 @@ impl<'a> View<'a> {
             return Err((Invariant::ChangesStay, format!("{:?} is missing at {}", item.content, self.wall_ms)));
         }
         let until_ms = value.map(|value| value.expires_ms.unwrap_or(u64::MAX));
-        let longest_ms = || shown.iter().filter_map(|at| Some(self.ttl(items[*at].generation)?.rank.1)).max();
+        let longest_ms = || shown.iter().filter_map(|at| Some(self.ttl(items[*at].generation)?.1)).max();
         if self.least == self.most && until_ms != longest_ms() {
             return Err((
                 Invariant::ExpiriesAreKept,
@@ -53,11 +108,25 @@ impl<'a> View<'a> {
         Ok(shown)
     }
 
+    /// The time to live that ends a generation in an exact read; `None` if it is over.
+    pub fn ttl(&self, generation: usize) -> Option<Rank> {
+        match self.rule {
+            Rule::Joint(key) => {
+                key.filter(|(first, _)| *first <= self.story.generations[generation]).map(|(_, ttl)| ttl)
+            }
+            Rule::Apart | Rule::Unknown(_) => self.own_ttl(generation),
+        }
+    }
+
+    /// The time to live of the whole key, if it has only one.
+    pub fn joint_ttl(&self) -> Option<Rank> {
+        if let Rule::Joint(Some((_, ttl))) = self.rule { Some(ttl) } else { None }
+    }
+
     /// The newest time to live of a generation that the read has for certain.
-    pub fn ttl(&self, generation: usize) -> Option<Ttl> {
+    fn own_ttl(&self, generation: usize) -> Option<Rank> {
         let ttls = self.story.ttls.iter().filter(|ttl| ttl.generation == generation && self.must_have(ttl.fate));
-        let newer = |a: Ttl, b: Ttl| Ttl { rank: a.rank.max(b.rank), was_endless: a.was_endless || b.was_endless, ..a };
-        ttls.copied().reduce(newer)
+        ttls.map(|ttl| ttl.rank).max()
     }
 
     /// The items from which `field` must stem.
@@ -85,9 +154,9 @@ impl<'a> View<'a> {
     fn why_hidden(&self, item: &Item) -> Option<(Invariant, &'static str)> {
         if !self.may_have(item.fate) {
             Some((Invariant::RemovedForGood, "a write has removed it, or saw it expired or hidden"))
-        } else if self.deadlines(item).all(|until_ms| until_ms <= self.wall_ms) {
+        } else if self.deadlines(item).into_iter().all(|until_ms| until_ms <= self.wall_ms) {
             Some((Invariant::ExpiriesAreKept, "its time to live is over"))
-        } else if self.winners_over(item).any(|winner| self.must_have(winner.fate)) {
+        } else if self.rivals(item).any(|rival| self.must_have(rival.fate) && self.wins(rival, item) == Some(true)) {
             Some((Invariant::LastWriteWins, "a newer field hides it"))
         } else {
             None
@@ -106,22 +175,41 @@ impl<'a> View<'a> {
             self.story.items.iter().any(|other| is_newer(other) && self.why_hidden(other).is_none())
         };
         self.must_have(item.fate)
-            && self.deadlines(item).all(|until_ms| until_ms > self.wall_ms)
-            && !self.winners_over(item).any(|winner| self.may_have(winner.fate))
+            && self.deadlines(item).into_iter().all(|until_ms| until_ms > self.wall_ms)
+            && !self.rivals(item).any(|rival| self.may_have(rival.fate) && self.wins(rival, item) != Some(false))
             && !value.is_some_and(is_hidden_by)
     }
 
-    /// The deadlines that may hold for an item.
-    fn deadlines(&self, item: &Item) -> impl Iterator<Item = u64> {
-        let least = self.ttl(item.generation).map(|ttl| ttl.rank);
-        let ttls = self.story.ttls.iter().filter(|ttl| ttl.generation == item.generation && self.may_have(ttl.fate));
-        ttls.filter(move |ttl| Some(ttl.rank) >= least).map(|ttl| ttl.rank.1)
+    /// The deadlines that may hold for an item. With 0, its generation is over whatever the clock says.
+    fn deadlines(&self, item: &Item) -> Vec<u64> {
+        let Rule::Unknown(first) = self.rule else { return vec![self.ttl(item.generation).map_or(0, |ttl| ttl.1)] };
+        let of = |ttl: &Ttl| self.story.generations[ttl.generation];
+        let known = self.story.ttls.iter().filter(|ttl| self.may_have(ttl.fate) && Some(of(ttl)) >= first);
+        let (own, newest) = (self.story.generations[item.generation], known.clone().map(of).max());
+        let least = self.own_ttl(item.generation).map_or(0, |ttl| ttl.0);
+        let possible = known.filter(|ttl| ttl.rank.0 >= least);
+        let ends = |ttl: &Ttl| of(ttl).marks_expiry() || newest.is_some_and(|newest| is_over_at(ttl.rank, newest));
+        let may_be_over = newest > Some(own) && possible.clone().any(ends);
+        possible.map(|ttl| ttl.rank.1).chain(may_be_over.then_some(0)).collect()
     }
 
-    fn winners_over(&self, item: &Item) -> impl Iterator<Item = &Item> {
+    /// The other fields of the same name, if this is a field.
+    fn rivals(&self, item: &Item) -> impl Iterator<Item = &Item> {
         let is_field = |item: &Item| matches!(item.content, Content::Value(_));
-        let newer = self.story.items.iter().filter(move |other| other.rank > item.rank && is_field(item));
-        newer.filter(move |other| is_field(other) && other.kind == item.kind && other.name == item.name)
+        let others = self.story.items.iter().filter(move |other| other.rank != item.rank && is_field(item));
+        others.filter(move |other| is_field(other) && other.kind == item.kind && other.name == item.name)
+    }
+
+    /// Whether `rival` hides `item`; `None` if that depends on what else the read has merged.
+    fn wins(&self, rival: &Item, item: &Item) -> Option<bool> {
+        let rank = |it: &Item| (it.rank.0, self.story.generations[it.generation], it.rank.1);
+        let (apart, joint) = (rival.rank > item.rank, rank(rival) > rank(item));
+        match self.rule {
+            Rule::Apart => Some(apart),
+            Rule::Joint(_) => Some(joint && self.ttl(rival.generation).is_some()),
+            // An older generation may be over.
+            Rule::Unknown(_) => (apart == joint && (!joint || rank(rival).1 >= rank(item).1)).then_some(joint),
+        }
     }
 
     /// All members had what was reaped, so its removes hold for every read.
@@ -132,4 +220,9 @@ impl<'a> View<'a> {
     fn must_have(&self, fate: Fate) -> bool {
         fate.by & self.least != 0 && fate.removed_by & (self.most | self.story.reaped) == 0
     }
+}
+
+/// Whether a time to live was chosen and has run out before `generation` was born.
+fn is_over_at((time, until_ms): Rank, generation: Generation) -> bool {
+    time < generation.born() && until_ms <= Timestamp::from_stored(generation.born()).ms
 }

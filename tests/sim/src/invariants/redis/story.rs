@@ -1,16 +1,19 @@
 //! The story of one Redis key: the transactions that have written, and what each has added and removed.
 //!
 //! The model says what a transaction does. Of its items, only the times are read, and the dots and names that break
-//! ties. States travel whole, so the context of a state says which transactions it has merged.
+//! ties. Its expiry entries are recorded as they are stored, once they have passed the checks.
+//! States travel whole, so the context of a state says which transactions it has merged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use driftkv_core::causality::{Dot, Part, Payload, State};
 use driftkv_core::map::Content;
 use driftkv_core::redis::{self, Step, Type};
 
+use super::laws::{Generation, entries};
 use super::model::Model;
+use super::require;
 use super::shown::View;
 use crate::invariants::Invariant;
 use crate::invariants::values::Broken;
@@ -39,14 +42,14 @@ pub(super) struct Item {
     pub rank: (u64, Dot),
 }
 
-/// A time to live that was chosen for a generation, or copied with one of its items.
+/// A time to live that was chosen for a generation, copied with one of its items, or left as an end marker.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ttl {
     pub fate: Fate,
+    pub dot: Dot,
     pub generation: usize,
     /// When it was chosen, and its deadline. The higher rank wins.
     pub rank: (u64, u64),
-    pub was_endless: bool,
 }
 
 /// All that has happened to one key.
@@ -55,7 +58,7 @@ pub(super) struct Story {
     pub items: Vec<Item>,
     pub ttls: Vec<Ttl>,
     /// The rank of each generation. A newer one has a higher rank.
-    pub generations: Vec<Bytes>,
+    pub generations: Vec<Generation>,
     /// The writes of the records that were reaped whole.
     pub reaped: Writes,
     /// The writes in the synced record of each node, and those that its disk has ever had synced.
@@ -117,40 +120,46 @@ impl Story {
     }
 
     /// A transaction has run on `before`, and has minted these items.
-    pub fn ran(&mut self, steps: &[Step], before: &State, minted: &Minted, wall_ms: u64) -> Result<Written, Broken> {
+    pub fn ran(
+        &mut self,
+        steps: &[Step],
+        (before, after): (&State, &State),
+        minted: &Minted,
+        wall_ms: u64,
+    ) -> Result<Written, Broken> {
         let (saw, found) = (self.seen_by(before), redis::read(before, false, wall_ms).value);
         let view = View::exact(self, saw, wall_ms);
         let shown = view.check(found.as_ref())?;
         let model = Model::run(found, steps, wall_ms);
+        require(!model.is_idle(), Invariant::ChangesStay, || "a transaction without edits has written".to_owned())?;
         let by = (1 as Writes).checked_shl(self.write_count).expect("clients send few enough writes");
         let kept = |at: &usize| !model.is_cleared && !model.removed.contains(&self.items[*at].name);
         let kept: Vec<usize> = shown.iter().copied().filter(kept).collect();
-        let old: Vec<Option<Ttl>> = (0..self.generations.len()).map(|generation| view.ttl(generation)).collect();
         let generations = || shown.iter().map(|at| self.items[*at].generation);
-        let current = generations().max_by_key(|at| (old[*at].map(|ttl| ttl.rank.1), &self.generations[*at]));
+        let current = generations().max_by_key(|at| (view.ttl(*at).map(|rank| rank.1), self.generations[*at]));
+        let (old, expired) = (current.and_then(|at| view.ttl(at)), view.joint_ttl().filter(|_| shown.is_empty()));
         let times = shown.iter().map(|at| self.items[*at].rank.0);
-        let latest = times.chain(generations().filter_map(|at| Some(old[at]?.rank.0))).max().unwrap_or(0);
+        let latest = times.chain(generations().filter_map(|at| Some(view.ttl(at)?.0))).max().unwrap_or(0);
 
-        let mut living: Vec<usize> = kept.iter().map(|at| self.items[*at].generation).collect();
+        let is_joint = view.joint_ttl().is_some();
         for (_, item) in
             self.items.iter_mut().enumerate().filter(|(at, it)| it.fate.by & saw != 0 && !kept.contains(at))
         {
             item.fate.removed_by |= by;
         }
         let joined = self.add_items(&model, current.filter(|_| !model.is_cleared), (by, latest), minted)?;
-        living.extend(joined);
-        for ttl in self.ttls.iter_mut().filter(|ttl| ttl.fate.by & saw != 0 && !living.contains(&ttl.generation)) {
-            // A counter would otherwise lose its time to live to an increment that had missed the `EXPIRE`.
-            if !old[ttl.generation].is_some_and(|old| old.was_endless && old.rank.1 < u64::MAX) {
-                ttl.fate.removed_by |= by;
-            }
-        }
-        let renewed = if model.has_chosen_expiry { living } else { Vec::from_iter(joined) };
-        for generation in renewed {
-            self.add_ttl(&model, (generation, old.get(generation).copied().flatten()), (by, latest), minted)?;
-        }
+        self.add_ttls(after, (saw, by), minted);
         self.write_count += 1;
         self.merged.extend(minted.last().map(|(dot, _)| (*dot, saw | by)));
+        let is_new = joined.is_some() && joined != current;
+        let inherited =
+            if is_new { Some((entries(before).map(|it| it.1.time + 1).max().unwrap_or(0), u64::MAX)) } else { old };
+        self.check_ttls(&model, (by, latest), joined, inherited)?;
+        if is_new && joined.is_some_and(|at| self.generations[at].is_joint()) {
+            check_markers(after, expired)?;
+        }
+        let is_as_told = !is_joint || redis::read(after, false, wall_ms).value == model.value;
+        require(is_as_told, Invariant::ExpiriesAreKept, || format!("the write should leave {:?}", model.value))?;
         Ok(Written { merged: saw | by, model })
     }
 
@@ -178,7 +187,7 @@ impl Story {
                 return Err((Invariant::LastWriteWins, format!("{content:?} is older than what its write saw")));
             }
             if generation == self.generations.len() {
-                self.generations.push(item.name.clone());
+                self.generations.push(Generation::of(&item.name));
             }
             let (fate, name, content) = (Fate { by, removed_by: 0 }, name.clone(), content.clone());
             self.items.push(Item { fate, generation, kind: value.kind, name, content, rank });
@@ -186,25 +195,54 @@ impl Story {
         Ok(Some(generation))
     }
 
-    /// Gives a generation the time to live that the transaction has chosen, or else a copy of its old one.
-    fn add_ttl(
-        &mut self,
-        model: &Model,
-        (generation, old): (usize, Option<Ttl>),
-        (by, latest): (Writes, u64),
-        minted: &Minted,
-    ) -> Result<(), Broken> {
-        let mut rank = old.map_or((0, u64::MAX), |old| old.rank);
-        if model.has_chosen_expiry {
-            let time = minted.iter().find_map(|(_, payload)| match payload.item()?.part {
-                Part::Expiry(entry) => Some(entry.time).filter(|time| *time > latest),
-                _ => None,
-            });
-            let why = || (Invariant::LastWriteWins, "a new time to live is older than what its write saw".to_owned());
-            rank = (time.ok_or_else(why)?, model.value.as_ref().and_then(|value| value.expires_ms).unwrap_or(u64::MAX));
+    /// Records the expiry entries that a write has covered, and those that it has minted.
+    fn add_ttls(&mut self, after: &State, (saw, by): (Writes, Writes), minted: &Minted) {
+        for ttl in self.ttls.iter_mut().filter(|ttl| ttl.fate.by & saw != 0 && !after.shows(ttl.dot)) {
+            ttl.fate.removed_by |= by;
         }
-        let was_endless = rank.1 == u64::MAX || old.is_some_and(|old| old.was_endless);
-        self.ttls.push(Ttl { fate: Fate { by, removed_by: 0 }, generation, rank, was_endless });
-        Ok(())
+        for (dot, item) in minted.iter().filter_map(|(dot, payload)| Some((*dot, payload.item()?))) {
+            let Part::Expiry(entry) = item.part else { continue };
+            let name = Generation::of(&item.name);
+            let generation = self.generations.iter().rposition(|known| *known == name).unwrap_or_else(|| {
+                self.generations.push(name);
+                self.generations.len() - 1
+            });
+            self.ttls.push(Ttl {
+                fate: Fate { by, removed_by: 0 },
+                dot,
+                generation,
+                rank: (entry.time, entry.until_ms),
+            });
+        }
     }
+
+    /// A write stores the time to live that it has chosen. Otherwise its items travel with the `inherited` one.
+    fn check_ttls(
+        &self,
+        model: &Model,
+        (by, latest): (Writes, u64),
+        joined: Option<usize>,
+        inherited: Option<(u64, u64)>,
+    ) -> Result<(), Broken> {
+        let mut own = self.ttls.iter().filter(|ttl| ttl.fate.by == by && joined.is_none_or(|at| at == ttl.generation));
+        if model.has_chosen_expiry {
+            let until_ms = model.value.as_ref().and_then(|value| value.expires_ms).unwrap_or(u64::MAX);
+            let is_stored = own.any(|ttl| ttl.rank.0 > latest && ttl.rank.1 == until_ms);
+            return require(is_stored, Invariant::LastWriteWins, || {
+                "a new time to live is older than what its write saw".to_owned()
+            });
+        }
+        let is_stored = joined.is_none() || own.any(|ttl| Some(ttl.rank) == inherited);
+        require(is_stored, Invariant::ExpiriesAreKept, || format!("new items travel without {inherited:?}"))
+    }
+}
+
+/// A key that begins anew remembers the time to live by which it has `expired`, and has at most two end markers.
+fn check_markers(after: &State, expired: Option<(u64, u64)>) -> Result<(), Broken> {
+    let is_marked =
+        |(time, _)| entries(after).any(|(generation, entry)| generation.marks_expiry() && entry.time >= time);
+    require(expired.is_none_or(is_marked), Invariant::ExpiriesAreKept, || "an expiry is forgotten".to_owned())?;
+    let joint: BTreeSet<Generation> =
+        entries(after).map(|(generation, _)| generation).filter(|it| it.is_joint()).collect();
+    require(joint.len() <= 3, Invariant::RecordsStaySmall, || format!("{} generations keep an expiry", joint.len()))
 }

@@ -2,6 +2,8 @@
 //! The oracle watches as in a random run, so each number in them is another power of four.
 //! Source: docs/design.md, Redis keys.
 
+pub(in crate::run) mod expiries;
+
 use bytes::Bytes;
 use driftkv_core::effect::{Failure, Put, Reply};
 use driftkv_core::layout::Order;
@@ -52,7 +54,7 @@ const RIGHT: usize = 2;
 const EXPIRY: (usize, &str) = (LEFT, "");
 
 /// Runs `before` everywhere, and then each step on its side of a cut. After the cut, the key must show `expected`.
-fn split(stage: &mut Stage, before: &str, steps: &[(usize, &str)], (invariant, expected): (Invariant, &str)) {
+fn split(stage: &mut Stage, before: &str, steps: &[(usize, &str)], expected: (Invariant, &str)) {
     if !before.is_empty() {
         run(stage, LEFT, before);
         stage.heal();
@@ -63,6 +65,10 @@ fn split(stage: &mut Stage, before: &str, steps: &[(usize, &str)], (invariant, e
         if text.is_empty() { stage.wait(900) } else { drop(run(stage, *node, text)) }
     }
     stage.heal();
+    expect_shown(stage, expected);
+}
+
+fn expect_shown(stage: &mut Stage, (invariant, expected): (Invariant, &str)) {
     let value = read(stage, LEFT).and_then(|read| read.value);
     let field = |(name, field): (&Bytes, &Bytes)| format!(" {}{}", name.escape_ascii(), field.escape_ascii());
     let shown = value.map(|value| value.kind.name().to_owned() + &value.fields.iter().map(field).collect::<String>());
@@ -286,7 +292,7 @@ fn a_silent_cut_hides_the_first_owner_of_an_idle_key(stage: &mut Stage) {
     run(stage, row[2], "INCRBY 1");
 }
 
-/// Each window leaves an expiry entry, and each restart a writer and a baseline. The key is never idle.
+/// Each restart leaves a writer and a baseline. The key is never idle.
 fn a_busy_limiter_goes_through_rollouts(stage: &mut Stage) {
     // There are more writes than the oracle can tell apart.
     stage.world.judge_mut().redis = None;

@@ -20,8 +20,18 @@ use crate::world::buckets::BUCKET;
 /// So many powers of four fit into a count.
 const ADDS_MAX: u32 = 30;
 /// What is sent to the other Redis key. `$t` becomes a deadline.
-const SESSION: [&str; 7] =
-    ["SET v", "SET v PXAT $t", "DEL", "DEL", "PEXPIREAT $t", "HSET a v", "INCRBY 1; PEXPIREAT $t NX"];
+const SESSION: [&str; 10] = [
+    "SET v",
+    "SET v PXAT $t",
+    "DEL",
+    "DEL",
+    "PEXPIREAT $t",
+    "HSET a v",
+    "HSET b v; PEXPIREAT $t",
+    "HDEL a",
+    "INCRBY 1",
+    "INCRBY 1; PEXPIREAT $t NX",
+];
 
 /// Two plain keys, a map, and two Redis keys.
 pub fn shared_keys() -> [Key; 5] {
@@ -70,7 +80,7 @@ impl Writer {
         Some((put, Some((name, amount))))
     }
 
-    fn command(&mut self, key: &Key, text: &str) -> Put {
+    pub fn command(&mut self, key: &Key, text: &str) -> Put {
         Put::of_transaction(key.clone(), &transaction(text), self.put(key).request).at_first_owner()
     }
 

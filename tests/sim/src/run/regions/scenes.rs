@@ -1,6 +1,7 @@
 //! Scripts for the rules between regions that random runs seldom need. Each ends like a random run, and is judged alike.
 
 mod busy;
+pub(in crate::run) mod expiries;
 pub(in crate::run) mod levels;
 pub(in crate::run) mod local;
 pub(in crate::run) mod parted;

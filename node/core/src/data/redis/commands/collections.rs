@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{first, number};
+use super::{NO_FLOAT, first, number};
+use crate::data::redis::decimal::{Decimal, Unfit};
 use crate::data::redis::draft::Draft;
 use crate::data::redis::{Frame, ScanOptions, Type};
 
@@ -36,6 +37,15 @@ pub(super) fn put_if_missing(draft: &mut Draft, _: &str, words: &[Bytes]) -> Res
 pub(super) fn increment(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
     let ([name, amount], _) = first(words)?;
     draft.add(Type::Hash, name, number(amount)?, "hash value is not an integer").map(Frame::Integer)
+}
+
+pub(super) fn increment_by_float(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let ([name, amount], _) = first(words)?;
+    match Decimal::parse(amount) {
+        Err(Unfit::NoNumber) => Err(Frame::error(NO_FLOAT)),
+        Err(Unfit::Infinite) => Err(Frame::error("value is NaN or Infinity")),
+        _ => draft.add_decimal(Type::Hash, name, amount, "hash value is not a float").map(Frame::Bulk),
+    }
 }
 
 pub(super) fn remove(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<Frame, Frame> {

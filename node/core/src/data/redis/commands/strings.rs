@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::expiry::{Unit, moment};
-use super::{NO_NUMBER, first, number};
+use super::{NO_FLOAT, NO_NUMBER, first, number};
 use crate::data::redis::draft::Draft;
 use crate::data::redis::{Frame, Type, Value};
 
@@ -176,4 +176,9 @@ pub(super) fn increment(draft: &mut Draft, command: &str, words: &[Bytes]) -> Re
     let amount = if command.starts_with("DECR") { amount.checked_neg() } else { Some(amount) };
     let amount = amount.ok_or_else(|| Frame::error("decrement would overflow"))?;
     draft.add(Type::String, &Bytes::new(), amount, NO_NUMBER).map(Frame::Integer)
+}
+
+pub(super) fn increment_by_float(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
+    let ([amount], _) = first(words)?;
+    draft.add_decimal(Type::String, &Bytes::new(), amount, NO_FLOAT).map(Frame::Bulk)
 }
