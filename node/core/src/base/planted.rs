@@ -480,6 +480,16 @@ pub enum Bug {
     GatewayNamesOwnLevel,
     /// A node ignores what other members have learned (Levels).
     FactsNotPassedOn,
+    /// A feature waits for the members, but not for the regions of its bucket (Levels).
+    RegionsHoldNothing,
+    /// A region is linked to a bucket in which it would destroy data (Levels).
+    OlderRegionLinked,
+    /// States go to a region that has gone back to such a release (Levels).
+    SentToOlderRegion,
+    /// The states of such a region are merged (Levels).
+    TakenFromOlderRegion,
+    /// A member with such a release serves (Levels).
+    OlderMemberServes,
     /// A region does not tell the others that it has lost a member (Regions).
     LossNotReported,
     /// A region does not tell the other that a full sync was asked for (Regions).

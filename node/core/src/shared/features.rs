@@ -75,7 +75,9 @@ impl Shared {
     /// Whether this node neither hears nor asks `peer`, because its release would destroy what the cluster holds.
     pub(crate) fn is_refused(&self, peer: Incarnation) -> bool {
         let needed = self.learned.level_needed();
-        needed > 0 && self.learned.member_level(peer).is_some_and(|level| level < needed)
+        needed > 0
+            && !planted(Bug::OlderMemberServes)
+            && self.learned.member_level(peer).is_some_and(|level| level < needed)
     }
 
     fn member_levels(&self) -> impl Iterator<Item = (&str, u32)> {
@@ -91,6 +93,8 @@ impl Shared {
     fn holder_levels(&self, bucket: &[u8]) -> impl Iterator<Item = (&str, &str, u32)> {
         let regions = self.regions().into_iter().flat_map(move |regions| regions.accepted_by(bucket));
         let regions = regions.map(|name| ("region", name.as_str(), self.region_level(name)));
-        self.member_levels().map(|(name, level)| ("node", name, level)).chain(regions)
+        self.member_levels()
+            .map(|(name, level)| ("node", name, level))
+            .chain(regions.filter(|_| !planted(Bug::RegionsHoldNothing)))
     }
 }

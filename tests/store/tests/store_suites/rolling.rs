@@ -5,6 +5,7 @@
 //! `tests/released/build`, and runs this suite.
 
 mod counters;
+mod levels;
 mod regions;
 
 use std::path::{Path, PathBuf};

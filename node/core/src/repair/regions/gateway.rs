@@ -157,7 +157,7 @@ impl Gateway {
                 call.decide(index, Delivery::Missing, "the node that answers is not ready".to_owned());
             } else if !shared.is_shared_with(&key, call.region) {
                 call.decide(index, Delivery::Missing, "it has not linked the bucket yet".to_owned());
-            } else if shared.is_too_old_for(call.level, &key.bucket_name()) {
+            } else if shared.is_too_old_for(call.level, &key.bucket_name()) && !planted(Bug::TakenFromOlderRegion) {
                 call.decide(index, Delivery::Missing, levels::TOO_OLD.to_owned());
             } else if !is_ours || reaping.refuses_token(shared, &key, call.token.mark) {
                 call.decide(index, Delivery::StaleToken, String::new());

@@ -3,6 +3,7 @@
 //!
 //! Invariant: the other buckets of that region are linked and exchanged as usual.
 
+use crate::base::planted::{Bug, planted};
 use crate::placement::layout::{Greeting, Stage};
 use crate::shared::Shared;
 
@@ -13,7 +14,9 @@ pub(super) const TOO_OLD: &str =
 /// The greeting without the buckets for which its region is too old.
 pub(super) fn linkable(shared: &Shared, greeting: &Greeting) -> Greeting {
     let mut linkable = greeting.clone();
-    linkable.buckets.retain(|bucket, _| !shared.is_too_old_for(greeting.level, bucket.as_bytes()));
+    linkable.buckets.retain(|bucket, _| {
+        !shared.is_too_old_for(greeting.level, bucket.as_bytes()) || planted(Bug::OlderRegionLinked)
+    });
     linkable
 }
 

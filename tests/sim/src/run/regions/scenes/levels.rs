@@ -1,10 +1,11 @@
 //! Scripts for what members and regions know of each other's releases, clocks and reaping.
 
 use driftkv_core::feature::{Feature, LEVEL};
+use driftkv_core::id::Key;
 use driftkv_core::layout::Order;
 use driftkv_core::message::Message;
 
-use super::{ONE, THREE, plain};
+use super::{ONE, THREE, plain, shared_keys};
 use crate::invariants::Invariant;
 use crate::run::scenes::scenes;
 use crate::run::stage::Stage;
@@ -17,6 +18,10 @@ scenes! {
     a_region_has_the_level_of_its_oldest_member: Regions(THREE, ONE),
     nodes_restart_while_the_others_are_away: Regions(THREE, ONE),
     a_member_joins_while_another_and_a_region_are_away: Regions((4, 3), ONE),
+    a_fraction_waits_for_an_older_region: Regions(ONE, ONE),
+    an_older_region_is_declared_after_a_fraction: Regions((3, 1)),
+    a_region_goes_back_unseen_before_a_fraction: Regions(ONE, ONE),
+    a_member_goes_back_after_a_fraction: Regions(ONE, THREE),
     a_wrong_clock_is_reported_and_a_slow_link_is_not: Regions(THREE, ONE),
     a_deleted_key_waits_for_a_member_of_another_region: Regions(THREE, ONE),
 }
@@ -48,6 +53,74 @@ fn a_member_joins_while_another_and_a_region_are_away(stage: &mut Stage) {
     let order = Order { newcomers: vec![member(newcomer)], ..Order::default() };
     stage.order(0, |world| (!world.members_of(0).contains(&newcomer)).then(|| order.clone()));
     stage.wait_until("it learns the levels from the others", |stage| levels(stage, newcomer) == [LEVEL; 2]);
+}
+
+fn number() -> Key {
+    shared_keys()[4].clone()
+}
+
+/// Tries to store what release 0.4.0 would destroy, and expects this outcome.
+fn add_fraction(stage: &mut Stage, is_stored: bool) {
+    let put = stage.shared.command(&number(), "INCRBYFLOAT 0.5");
+    stage.shared.write(&mut stage.world, 0, (put, None));
+    stage.wait(300);
+    let has_state = !stage.world.state(stage.world.owners(0, &number())[0], &number()).is_empty();
+    stage.expect(Invariant::RegionsConverge, has_state == is_stored, &format!("a fraction is stored: {is_stored}"));
+}
+
+fn expect_refusal(stage: &mut Stage, effect: &str) {
+    let region = stage.world.status(0).regions.remove(0);
+    let is_said = region.is_refused && region.problem.ends_with(&format!("not {effect}; upgrade all nodes of b"));
+    stage.expect(Invariant::RegionsConverge, is_said, &format!("the bucket is not {effect}: {region:?}"));
+}
+
+fn a_fraction_waits_for_an_older_region(stage: &mut Stage) {
+    for level in [OLD, LEVEL] {
+        stage.world.restart_at_level(1, level);
+        stage.wait_until("the level is heard", |stage| levels(stage, 0) == [LEVEL, level]);
+        stage.world.crash(1);
+        add_fraction(stage, level == LEVEL);
+        stage.world.start(1);
+    }
+}
+
+/// Only one of the three members has stored it, and any of them may propose the link.
+fn an_older_region_is_declared_after_a_fraction(stage: &mut Stage) {
+    stage.start_region("b", ONE);
+    stage.world.cut_regions(0, 1, Cut::Broken);
+    stage.share(0, &[1]);
+    stage.share(1, &[0]);
+    stage.world.restart_at_level(3, OLD);
+    add_fraction(stage, true);
+    stage.world.recover();
+    stage.wait(3_000);
+    expect_refusal(stage, "linked");
+    stage.world.restart_at_level(3, LEVEL);
+}
+
+fn a_region_goes_back_unseen_before_a_fraction(stage: &mut Stage) {
+    stage.world.cut_regions(0, 1, Cut::Broken);
+    stage.world.restart_at_level(1, OLD);
+    add_fraction(stage, true);
+    stage.put_shared(1, &plain());
+    stage.world.recover();
+    stage.wait(3_000);
+    let is_apart = stage.world.state(1, &number()).is_empty() && stage.world.state(0, &plain()).is_empty();
+    stage.expect(Invariant::RegionsConverge, is_apart, "no state of the bucket crosses");
+    expect_refusal(stage, "exchanged");
+    stage.world.restart_at_level(1, LEVEL);
+}
+
+/// The fraction has come from another region.
+fn a_member_goes_back_after_a_fraction(stage: &mut Stage) {
+    add_fraction(stage, true);
+    stage.rest();
+    stage.world.restart_at_level(3, OLD);
+    stage.wait(3_000);
+    let is_refused = !stage.world.is_serving(3) && stage.world.status(1).survey.refused == [member(3).name];
+    stage.expect(Invariant::RegionsConverge, is_refused, "the member is refused");
+    stage.expect(Invariant::RegionsConverge, levels(stage, 0) == [LEVEL; 2], "it switches no feature off");
+    stage.world.restart_at_level(3, LEVEL);
 }
 
 fn a_wrong_clock_is_reported_and_a_slow_link_is_not(stage: &mut Stage) {

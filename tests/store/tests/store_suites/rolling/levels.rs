@@ -1,0 +1,96 @@
+//! Keeps real nodes and regions of release 0.4.0 away from the fractions that they would destroy, and from nothing else.
+
+use driftkv_client::{GetOptions, PutOptions};
+use driftkv_harness::binaries;
+use driftkv_harness::cluster::{Cluster, SOON, Shape, eventually};
+use driftkv_harness::regions::{Link, delivered};
+use driftkv_harness::resp::Connection;
+
+use super::{old, released, run, start_as, upgrade_node};
+
+const DATABASE: &str = "0,bucket=redis,allow=Counters+PerRegion";
+const ADD: [&str; 3] = ["INCRBYFLOAT", "price", "0.5"];
+const GET: [&str; 2] = ["GET", "price"];
+
+fn alone() -> Shape {
+    Shape::of(1).replicated(1).with("--read-quorum", "1").with("--write-quorum", "1").with_redis(&[DATABASE])
+}
+
+async fn ask(cluster: &Cluster, words: &[&str]) -> String {
+    Connection::open(&cluster.redis_address(0)).await.call(words).await.to_string()
+}
+
+async fn replies(cluster: &Cluster, words: &[&str], reply: &str) {
+    eventually(&format!("{words:?} gives {reply}"), async || (ask(cluster, words).await == reply).then_some(())).await;
+}
+
+async fn status_says(cluster: &Cluster, part: &str) {
+    eventually(part, async || run(&binaries::program("driftkv"), cluster, &["status"]).contains(part).then_some(()))
+        .await;
+}
+
+async fn a_plain_value_crosses(from: &Cluster, to: &Cluster, key: &'static str) {
+    from.client(0).put("b", key, "v", PutOptions { timeout: Some(SOON), ..PutOptions::default() }).await.unwrap();
+    eventually("the value crosses", async || {
+        to.client(0).get("b", key, GetOptions::default()).await.ok()?.siblings.pop()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of release 0.4.0: make test T=rolling"]
+async fn fractions_wait_for_an_older_region_and_not_for_one_that_is_away() {
+    let (mut eu, mut us) = (Cluster::start(alone()).await, Cluster::start(old(alone())).await);
+    let _link = Link::declare([&eu, &us], "redis").await;
+    delivered([&eu, &us]).await;
+    let refusal = ask(&eu, &ADD).await;
+    assert!(refusal.contains("the region us runs an older release"), "{refusal}");
+    status_says(&eu, "us runs an older release, so newer features stay off").await;
+    for command in ["sync", "wait"] {
+        run(&binaries::program("driftkv"), &eu, &["region", command, "us"]);
+    }
+    upgrade_node(&mut us, 0).await;
+    replies(&eu, &ADD, "0.5").await;
+    us.nodes[0].kill();
+    upgrade_node(&mut eu, 0).await;
+    assert_eq!(ask(&eu, &ADD).await, "1");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of release 0.4.0: make test T=rolling"]
+async fn an_older_region_shares_plain_values_but_no_bucket_with_fractions() {
+    let (eu, mut us) = (Cluster::start(alone()).await, Cluster::start(old(alone())).await);
+    replies(&eu, &ADD, "0.5").await;
+    let _link = Link::declare_all([&eu, &us], &["b", "redis"]).await;
+    a_plain_value_crosses(&eu, &us, "first").await;
+    status_says(&eu, "in the bucket redis, so that is not linked; upgrade all nodes of us").await;
+    upgrade_node(&mut us, 0).await;
+    replies(&us, &GET, "0.5").await;
+
+    assert!(us.nodes[0].stop().success());
+    start_as(&mut us, 0, Some(released("driftkv-node"))).await;
+    status_says(&eu, "in the bucket redis, so that is not exchanged").await;
+    assert_eq!(ask(&us, &["INCR", "hits"]).await, "1");
+    status_says(&us, "upgrade all nodes of this region").await;
+    a_plain_value_crosses(&us, &eu, "second").await;
+    assert_eq!(ask(&eu, &["EXISTS", "hits"]).await, "0");
+    upgrade_node(&mut us, 0).await;
+    replies(&eu, &["GET", "hits"], "1").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of release 0.4.0: make test T=rolling"]
+async fn a_member_that_goes_back_after_a_fraction_is_refused_until_it_is_upgraded() {
+    let mut cluster = Cluster::start(Shape::of(3).with_redis(&[DATABASE])).await;
+    cluster.all_reach_each_other().await;
+    replies(&cluster, &ADD, "0.5").await;
+    cluster.replicas_identical().await;
+    assert!(cluster.nodes[2].stop().success());
+    cluster.nodes[2].program = Some(released("driftkv-node"));
+    cluster.nodes[2].start();
+    status_says(&cluster, "n2 is refused, because its older release would destroy data").await;
+    assert_eq!(ask(&cluster, &ADD).await, "1");
+    assert_eq!(cluster.nodes[2].status().await.unwrap().state, "fencing");
+    upgrade_node(&mut cluster, 2).await;
+    replies(&cluster, &GET, "1").await;
+}
