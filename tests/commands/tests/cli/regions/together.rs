@@ -1,10 +1,11 @@
 //! Tests how one `up` runs a file with several regions, and how secured regions get each other's tokens.
 
+use std::cell::Cell;
 use std::fs;
-use std::net::{TcpListener, UdpSocket};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
-use driftkv_harness::command::{Up, copy, free_base_port, manifest, run, wait_for};
+use driftkv_harness::command::{Up, copy, free_base_port, interrupted, manifest, run, wait_for};
 use tempfile::TempDir;
 
 use super::{address, at, get, put, say, sharing, wait_for_region, wait_until};
@@ -73,12 +74,14 @@ fn the_example_starts_two_linked_regions_with_a_delay_and_its_advice_works() {
 fn a_replaced_region_takes_its_ports_beside_the_one_that_remembers_them() {
     let (port, _claim) = two_blocks();
     let (_, _, directory) = Up::start_in(directory_with(&pair("")), port).stop();
-    for region in ["eu", "us"] {
-        let (folder, aside) = (directory.path().join(".driftkv").join(region), directory.path().join("aside"));
-        fs::rename(&folder, &aside).unwrap();
-        let planned = run(&["up", "-f", "cluster.yaml", "--dry-run"], directory.path(), b"").ended(0);
-        planned.shows(&[&port.to_string(), &(port + 100).to_string()]);
-        fs::rename(aside, folder).unwrap();
+    for (region, expected) in [("eu", port), ("us", port + 100)] {
+        fs::remove_dir_all(directory.path().join(".driftkv").join(region)).unwrap();
+        let is_listening = Cell::new(false);
+        interrupted(&["up", "-f", "cluster.yaml"], directory.path(), || {
+            is_listening.set(TcpStream::connect(("127.0.0.1", expected)).is_ok());
+            is_listening.get()
+        });
+        assert!(is_listening.get(), "{region} is not at {expected}");
     }
 }
 
