@@ -217,6 +217,7 @@ fn progress_to_wire(progress: Progress) -> v1::RegionProgress {
     v1::RegionProgress {
         node: progress.node,
         members: progress.members,
+        write_quorum: progress.write_quorum,
         keys_pending: progress.keys_pending,
         partitions_syncing: progress.partitions_syncing,
         is_filling: progress.is_filling,
@@ -233,6 +234,7 @@ fn progress_from_wire(m: v1::RegionProgress) -> Progress {
     Progress {
         node: m.node,
         members: m.members,
+        write_quorum: m.write_quorum,
         keys_pending: m.keys_pending,
         partitions_syncing: m.partitions_syncing,
         is_filling: m.is_filling,

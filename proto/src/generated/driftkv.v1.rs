@@ -1766,6 +1766,9 @@ pub struct RegionProgress {
     /// those for which it has begun full syncs; missing: it runs 0.4.0, or has no link yet
     #[prost(message, optional, tag = "11")]
     pub syncs: ::core::option::Option<SyncReasons>,
+    /// the lowest W of the shared buckets in its cluster
+    #[prost(uint32, tag = "12")]
+    pub write_quorum: u32,
 }
 /// Both numbers only grow. A node that learns of a greater one offers that region all shared keys again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2827,6 +2830,9 @@ pub struct RegionStatus {
     /// This node knows of the members that it had lost so long ago. Missing: one of the two runs 0.4.0.
     #[prost(uint64, optional, tag = "20")]
     pub losses_known_ms: ::core::option::Option<u64>,
+    /// it has yet to offer its keys again after the last loss of a member of this region
+    #[prost(bool, tag = "21")]
+    pub owes_refill: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionReport {
@@ -3326,6 +3332,7 @@ pub struct HeldWrite {
     /// "value" or "tombstone". In a map: "field", "tally" (all that its writer added to a counter), "baseline" (how much
     /// of a tally a remove saw), "doubt" (what a retry added), "receipt" (an update that left nothing else), or "map"
     /// (a whole map, as a leader writes it). A Redis key has the same kinds, and "expiry" (until when its items show).
+    /// Its "fraction" and "removed" are the tally and the baseline of decimal places, with the number as their value.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     /// of the field or counter

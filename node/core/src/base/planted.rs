@@ -490,6 +490,12 @@ pub enum Bug {
     TakenFromOlderRegion,
     /// A member with such a release serves (Levels).
     OlderMemberServes,
+    /// A foreign state is merged although a member of this region would destroy it (Levels).
+    NewerStateMerged,
+    /// Of two levels that members remember of a region, the higher one counts, and not the newer (Levels).
+    HigherLevelWins,
+    /// A refill counts as ended when one node has done its part (Regions).
+    RefillEndsEarly,
     /// A region does not tell the others that it has lost a member (Regions).
     LossNotReported,
     /// A region does not tell the other that a full sync was asked for (Regions).

@@ -98,6 +98,7 @@ impl Regions {
             return;
         }
         self.greetings.follow_layout(shared, before);
+        refill::follow_layout(shared, before);
         self.upkeep.retire(partner::follow_layout(&mut self.partners, store, shared));
         self.partners.values_mut().for_each(|partner| partner.begin_syncs(shared, before));
     }
@@ -122,6 +123,9 @@ impl Regions {
         self.greetings.note_call(shared, caller, region);
         match call.request {
             RegionRequest::Greet(progress) => {
+                if self.partners.get(&region).is_some_and(|partner| partner.name == caller) {
+                    refill::on_report(shared, region, &progress);
+                }
                 let greeting = self.greetings.answer(shared, reaping, caller, region, progress);
                 return asker.answer(shared, Release::AfterSync, greeting);
             }

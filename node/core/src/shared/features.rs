@@ -9,7 +9,7 @@
 
 use super::Shared;
 use crate::base::feature::Feature;
-use crate::base::id::Incarnation;
+use crate::base::id::{Incarnation, Key, RegionId};
 use crate::base::planted::{Bug, planted};
 
 impl Shared {
@@ -70,6 +70,13 @@ impl Shared {
     /// Whether a region of this level could destroy what `bucket` holds.
     pub(crate) fn is_too_old_for(&self, level: u32, bucket: &[u8]) -> bool {
         level < self.learned.level_needed_by(bucket)
+    }
+
+    /// Whether the states of `key` must not go to `region` for that reason.
+    pub(crate) fn withholds(&self, key: &Key, region: RegionId) -> bool {
+        let name = self.regions().and_then(|regions| regions.name_of(region));
+        name.is_some_and(|name| self.is_too_old_for(self.region_level(name), &key.bucket_name()))
+            && !planted(Bug::SentToOlderRegion)
     }
 
     /// Whether this node neither hears nor asks `peer`, because its release would destroy what the cluster holds.

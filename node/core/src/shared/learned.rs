@@ -15,6 +15,7 @@ use crate::base::codec::{Malformed, Reader, put_bytes};
 use crate::base::id::{ClusterId, Incarnation, RegionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
+use crate::placement::layout::Greeting;
 
 /// It holds `boot (u32) | list of: member (u64), level (u32) | facts`.
 const RECORD: &[u8] = b"learned";
@@ -46,6 +47,7 @@ struct Facts {
     /// For each bucket, the level below which a node would destroy what it has held.
     needs: BTreeMap<Bytes, u32>,
     regions: BTreeMap<RegionId, RegionFacts>,
+    refills: BTreeMap<RegionId, Refill>,
     /// The clusters that other regions have given up.
     predecessors: BTreeSet<ClusterId>,
 }
@@ -54,7 +56,19 @@ struct Facts {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RegionFacts {
     pub(crate) level: u32,
+    /// When a member has first heard that level, by its wall clock.
+    pub(crate) level_since_ms: u64,
     pub(crate) syncs: SyncReasons,
+}
+
+/// How far another region has come with offering its keys again after a loss of this one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Refill {
+    /// The version of the layout that has declared the loss.
+    pub(crate) lost_version: u64,
+    pub(crate) has_ended: bool,
+    /// Until then, the hashes of the names of its nodes that have done their part.
+    pub(crate) done: BTreeSet<u64>,
 }
 
 impl Learned {
@@ -79,13 +93,42 @@ impl Learned {
     /// Takes what a region, a member or an operator says about a region.
     pub(crate) fn hear_region(&mut self, region: RegionId, heard: RegionFacts) {
         let known = self.facts.regions.entry(region).or_default();
-        known.level = if heard.level == 0 { known.level } else { heard.level };
+        if heard.level > 0 && (known.level == 0 || heard.level_since_ms > known.level_since_ms) {
+            (known.level, known.level_since_ms) = (heard.level, heard.level_since_ms);
+        }
         known.syncs.lost_version = known.syncs.lost_version.max(heard.syncs.lost_version);
         known.syncs.asked_ms = known.syncs.asked_ms.max(heard.syncs.asked_ms);
         self.may_have_new_facts = true;
     }
 
-    pub(crate) fn hear_predecessors(&mut self, clusters: &BTreeSet<ClusterId>) {
+    /// Takes what a region says of itself now.
+    pub(crate) fn hear_greeting(&mut self, greeting: &Greeting, wall_ms: u64) {
+        let (Greeting { identity, level, syncs, .. }, known) = (greeting, self.region(greeting.identity.id));
+        let level_since_ms =
+            if *level == known.level { 0 } else { wall_ms.max(known.level_since_ms.saturating_add(1)) };
+        self.hear_region(identity.id, RegionFacts { level: *level, level_since_ms, syncs: *syncs });
+        self.hear_predecessors(&greeting.predecessors);
+    }
+
+    /// Returns how many nodes of `region` are known to have done their part.
+    pub(crate) fn hear_refill(&mut self, region: RegionId, heard: Refill) -> usize {
+        let known = self.facts.refills.entry(region).or_default();
+        if (heard.lost_version, heard.has_ended) > (known.lost_version, known.has_ended) {
+            *known = heard;
+        } else if heard.lost_version == known.lost_version && !known.has_ended {
+            known.done.extend(heard.done);
+        }
+        self.may_have_new_facts = true;
+        known.done.len()
+    }
+
+    /// Whether `region` has offered all its keys again since the loss in this version.
+    pub(crate) fn is_refilled(&self, region: RegionId, lost_version: u64) -> bool {
+        lost_version == 0
+            || self.facts.refills.get(&region).is_some_and(|it| it.has_ended && it.lost_version >= lost_version)
+    }
+
+    fn hear_predecessors(&mut self, clusters: &BTreeSet<ClusterId>) {
         let known = &mut self.facts.predecessors;
         let room = PREDECESSORS_MAX.saturating_sub(known.len());
         known.extend(clusters.difference(known).take(room).copied().collect::<Vec<_>>());
@@ -159,13 +202,17 @@ impl Learned {
 impl Shared {
     /// Takes the facts of another member. What this node hears for itself counts more.
     pub(crate) fn learn_facts(&mut self, bytes: Bytes) -> Result<(), Malformed> {
-        let Facts { level, needs, regions, predecessors } = Facts::read(&mut Reader::new(bytes))?;
+        let Facts { level, needs, regions, refills, predecessors } = Facts::read(&mut Reader::new(bytes))?;
         self.learned.facts.level = self.learned.facts.level.max(level);
         needs.iter().for_each(|(bucket, level)| self.learned.need(bucket, *level));
         for (region, heard) in regions {
             let known = self.learned.region(region).level;
-            let level = if known > 0 && self.live_link(region).is_some() { known } else { known.max(heard.level) };
+            let level = if known > 0 && self.live_link(region).is_some() { 0 } else { heard.level };
+            let level = if planted(Bug::HigherLevelWins) { level.max(known) } else { level };
             self.learned.hear_region(region, RegionFacts { level, ..heard });
+        }
+        for (region, heard) in refills {
+            self.learned.hear_refill(region, heard);
         }
         self.learned.hear_predecessors(&predecessors);
         Ok(())
@@ -180,6 +227,7 @@ impl Shared {
         }
         learned.members.retain(|member, _| layout.member(*member).is_some() || peers.is_linked(*member));
         learned.facts.regions.retain(|region, _| layout.regions.name_of(*region).is_some());
+        learned.facts.refills.retain(|region, _| layout.regions.name_of(*region).is_some());
         let mut others = layout.members.iter().filter(|member| member.incarnation != settings.incarnation);
         let lowest = others.try_fold(settings.level, |low, it| Some(low.min(learned.member_level(it.incarnation)?)));
         learned.facts.level = lowest.unwrap_or(learned.facts.level).max(learned.level_needed);
@@ -200,11 +248,20 @@ impl Facts {
             out.put_u32(*level);
         }
         out.put_u32(self.regions.len() as u32);
-        for (region, RegionFacts { level, syncs }) in &self.regions {
+        for (region, RegionFacts { level, level_since_ms, syncs }) in &self.regions {
             out.put_u64(region.0);
             out.put_u32(*level);
+            out.put_u64(*level_since_ms);
             out.put_u64(syncs.lost_version);
             out.put_u64(syncs.asked_ms);
+        }
+        out.put_u32(self.refills.len() as u32);
+        for (region, Refill { lost_version, has_ended, done }) in &self.refills {
+            out.put_u64(region.0);
+            out.put_u64(*lost_version);
+            out.put_u8((*has_ended).into());
+            out.put_u32(done.len() as u32);
+            done.iter().for_each(|node| out.put_u64(*node));
         }
         out.put_u32(self.predecessors.len() as u32);
         self.predecessors.iter().for_each(|cluster| out.put_u128(cluster.0));
@@ -215,10 +272,15 @@ impl Facts {
         for _ in 0..r.count(8)? {
             facts.needs.insert(r.bytes()?, r.u32()?);
         }
-        for _ in 0..r.count(28)? {
-            let (region, level) = (RegionId(r.u64()?), r.u32()?);
+        for _ in 0..r.count(36)? {
+            let (region, level, level_since_ms) = (RegionId(r.u64()?), r.u32()?, r.u64()?);
             let syncs = SyncReasons { lost_version: r.u64()?, asked_ms: r.u64()? };
-            facts.regions.insert(region, RegionFacts { level, syncs });
+            facts.regions.insert(region, RegionFacts { level, level_since_ms, syncs });
+        }
+        for _ in 0..r.count(21)? {
+            let (region, lost_version, has_ended) = (RegionId(r.u64()?), r.u64()?, r.flag()?);
+            let done = (0..r.count(8)?).map(|_| r.u64()).collect::<Result<_, _>>()?;
+            facts.refills.insert(region, Refill { lost_version, has_ended, done });
         }
         for _ in 0..r.count(16)? {
             facts.predecessors.insert(ClusterId(r.u128()?));

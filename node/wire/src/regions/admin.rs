@@ -74,5 +74,6 @@ pub(crate) fn status(status: RegionStatus) -> v1::RegionStatus {
         level: status.level,
         clock_offset_ms: status.clock_offset_ms,
         losses_known_ms: status.losses_known_ms,
+        owes_refill: status.owes_refill,
     }
 }

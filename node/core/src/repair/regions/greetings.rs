@@ -17,7 +17,6 @@ use crate::repair::hints::Hints;
 use crate::repair::reap::Reaping;
 use crate::shared::Shared;
 use crate::shared::effect::RegionStatus;
-use crate::shared::learned::RegionFacts;
 use crate::shared::links::Link;
 use crate::shared::message::{FencingToken, Progress, RegionAnswer, RegionRequest};
 use crate::shared::outbox::Release;
@@ -123,10 +122,8 @@ impl Greetings {
         if objection.is_none()
             && shared.regions().is_some_and(|regions| regions.name_of(greeting.identity.id).is_some())
         {
-            shared
-                .learned
-                .hear_region(greeting.identity.id, RegionFacts { level: greeting.level, syncs: greeting.syncs });
-            shared.learned.hear_predecessors(&greeting.predecessors);
+            let wall_ms = shared.wall_ms();
+            shared.learned.hear_greeting(&greeting, wall_ms);
         }
         let asked = self.of.get(name).and_then(|greeter| greeter.unanswered).zip(greeting.wall_ms);
         let clock_offset_ms = asked.map(|((_, sent_at), wall_ms)| shared.clock_offset_ms(sent_at, wall_ms));
@@ -225,7 +222,7 @@ impl Greetings {
             let (link, now) = (shared.links.of.get(name)?, shared.now());
             let partner = partners.values().find(|partner| partner.name == *name);
             let Greeter { reports, called_at, answered, .. } = self.of.get(name)?;
-            let reports = reports.values().map(|(it, at)| (refill::with_unheard_loss(shared, it), at.until(now)));
+            let reports = reports.values().map(|(it, at)| (it.clone(), at.until(now)));
             let called_ms = called_at.map(|at| at.until(now));
             Some(RegionStatus {
                 name: name.clone(),
@@ -243,6 +240,7 @@ impl Greetings {
                 state_bytes_sent: partner.map_or(0, |partner| partner.calls.state_bytes_sent),
                 hashes_sent: partner.map_or(0, |partner| partner.calls.hashes_sent),
                 clock_ms: now.0,
+                owes_refill: partner.is_some_and(|partner| refill::is_open(shared, partner.id)),
                 level: shared.region_level(name),
                 clock_offset_ms: link.clock_offset_ms.filter(|_| shared.is_live(link)),
                 losses_known_ms: refill::may_refill(shared, name)
@@ -289,6 +287,8 @@ fn progress(shared: &Shared, name: &str, partner: Option<&Partner>, hints: &Hint
         let is_accepted = shared.regions().and_then(|regions| regions.others.get(name)?.identity).is_some();
         Progress { is_linking: is_accepted, is_filling: is_accepted, ..Progress::default() }
     };
+    let buckets = shared.regions().into_iter().flat_map(|regions| regions.buckets_of(name));
+    let quorums = buckets.filter_map(|bucket| shared.settings.buckets.get(bucket.as_bytes())?.write_quorum);
     let members = shared.layout.iter().flat_map(|layout| &layout.members);
     Progress {
         node: members
@@ -297,6 +297,7 @@ fn progress(shared: &Shared, name: &str, partner: Option<&Partner>, hints: &Hint
             .map(|it| it.name.clone())
             .unwrap_or_default(),
         members: members.count() as u32,
+        write_quorum: quorums.fold(shared.settings.cluster.write_quorum, u32::min),
         hints: hints.iter().map(|(_, count, _)| count).sum(),
         ..partner.map_or_else(unlinked, |partner| partner.progress(shared))
     }

@@ -7,8 +7,11 @@
 //!
 //! Invariant: a node begins its full syncs in the commit in which it learns of their reason.
 
+use twox_hash::XxHash3_64;
+
 use super::backlog::clock;
 use super::partner::Partner;
+use crate::base::config::REPLICAS_MAX;
 use crate::base::feature::Feature;
 use crate::base::id::RegionId;
 use crate::base::planted::{Bug, planted};
@@ -17,7 +20,7 @@ use crate::base::store::Store;
 use crate::placement::layout::Layout;
 use crate::shared::Shared;
 use crate::shared::effect::AdminReply;
-use crate::shared::learned::RegionFacts;
+use crate::shared::learned::{Refill, RegionFacts};
 use crate::shared::message::{Progress, SyncReasons};
 
 /// An operator wants full syncs with the region `name`.
@@ -40,7 +43,10 @@ pub(crate) fn on_request(shared: &mut Shared, name: &str) -> AdminReply {
 /// Has all nodes of both regions begin full syncs.
 pub(super) fn ask(shared: &mut Shared, region: RegionId) {
     let asked_ms = shared.wall_ms().max(shared.learned.region(region).syncs.asked_ms.saturating_add(1));
-    shared.learned.hear_region(region, RegionFacts { level: 0, syncs: SyncReasons { lost_version: 0, asked_ms } });
+    shared.learned.hear_region(
+        region,
+        RegionFacts { syncs: SyncReasons { lost_version: 0, asked_ms }, ..RegionFacts::default() },
+    );
 }
 
 /// Whether the region `name` is not known to be too old to take part.
@@ -54,10 +60,38 @@ pub(super) fn reasons_for(shared: &Shared, region: RegionId) -> SyncReasons {
     SyncReasons { lost_version: if planted(Bug::LossNotReported) { 0 } else { lost_version(shared) }, asked_ms }
 }
 
-/// The report of another region's node, which is filling this one even if it has yet to hear of the last loss.
-pub(super) fn with_unheard_loss(shared: &Shared, report: &Progress) -> Progress {
-    let is_unheard = report.syncs.is_some_and(|syncs| syncs.lost_version < lost_version(shared));
-    Progress { is_filling: report.is_filling || is_unheard, ..report.clone() }
+/// Whether `region` has yet to offer its keys again after the last loss of this one.
+pub(super) fn is_open(shared: &Shared, region: RegionId) -> bool {
+    !shared.learned.is_refilled(region, lost_version(shared))
+}
+
+/// A node of `region` reports. The refill ends for good when fewer of its nodes are missing than each write has copies.
+pub(super) fn on_report(shared: &mut Shared, region: RegionId, report: &Progress) {
+    let lost_version = lost_version(shared);
+    // After a restart, the keys of a refill are pending like any others.
+    let is_done = !report.is_filling && report.oldest_ms < shared.region_timeout_ms();
+    if !is_done || !is_open(shared, region) || report.syncs.is_none_or(|syncs| syncs.lost_version < lost_version) {
+        return;
+    }
+    let done = [XxHash3_64::oneshot(report.node.as_bytes())].into();
+    let count = shared.learned.hear_refill(region, Refill { lost_version, has_ended: false, done });
+    let missing = (report.members.min(REPLICAS_MAX) as usize).saturating_sub(count);
+    if missing < report.write_quorum.max(1) as usize || planted(Bug::RefillEndsEarly) {
+        end(shared, region, lost_version);
+    }
+}
+
+/// A region that is linked after a loss has confirmed nothing that was lost.
+pub(super) fn follow_layout(shared: &mut Shared, before: Option<&Layout>) {
+    let Some((before, regions)) = before.zip(shared.regions()) else { return };
+    let is_new = |region: &RegionId| before.regions.partners().all(|(_, known)| known != *region);
+    for region in regions.partners().map(|(_, region)| region).filter(is_new).collect::<Vec<_>>() {
+        end(shared, region, before.lost_version());
+    }
+}
+
+fn end(shared: &mut Shared, region: RegionId, lost_version: u64) {
+    shared.learned.hear_refill(region, Refill { lost_version, has_ended: true, ..Refill::default() });
 }
 
 fn lost_version(shared: &Shared) -> u64 {

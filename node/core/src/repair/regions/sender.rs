@@ -199,9 +199,7 @@ impl Partner {
                 self.backlog.end(id);
                 continue;
             };
-            if shared.is_too_old_for(shared.region_level(&self.name), &key.bucket_name())
-                && !planted(Bug::SentToOlderRegion)
-            {
+            if shared.withholds(&key, self.id) {
                 self.backlog.change(id, |pending| pending.rests = TOO_OLD_RESTS);
                 self.postpone(shared, id);
                 continue;

@@ -65,6 +65,8 @@ pub struct RegionStatus {
     pub clock_offset_ms: Option<i64>,
     /// This node knows of the losses that it had so long ago. `None` if its release reports none.
     pub losses_known_ms: Option<u64>,
+    /// Whether it has yet to offer its keys again after the last loss of this region.
+    pub owes_refill: bool,
 }
 
 /// Asks to be answered when other regions have a write.

@@ -119,6 +119,8 @@ pub struct Progress {
     pub node: String,
     /// How many members its cluster has.
     pub members: u32,
+    /// The lowest W of the shared buckets there; 0 if its release does not say.
+    pub write_quorum: u32,
     /// The keys in its backlog.
     pub keys_pending: u64,
     /// The partitions whose full sync is not over.

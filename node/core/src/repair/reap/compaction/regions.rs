@@ -48,7 +48,9 @@ fn leader(shared: &Shared, key: &Key) -> Option<RegionId> {
 /// Whether the rounds of all regions could fit into one pause.
 pub(super) fn are_all_ready(shared: &Shared, key: &Key) -> bool {
     shared.partners_of(key).all(|region| {
-        let link = shared.live_link(region).filter(|link| !link.is_behind && link.token.is_some());
+        let link = shared
+            .live_link(region)
+            .filter(|link| !link.is_behind && link.token.is_some() && !shared.withholds(key, region));
         is_current(shared, region) && link.is_some_and(|link| 2 * link.round_trip_ms < PAUSE_MS - ROUND_MS)
     })
 }
@@ -64,7 +66,7 @@ impl MapCompaction {
         for region in regions {
             let (note, token) =
                 (Note { key: self.key.clone(), op, step }, shared.live_link(region).and_then(|link| link.token));
-            match (state, token) {
+            match (state, token.filter(|_| !shared.withholds(&self.key, region))) {
                 (None, _) => drop(shared.call_region(Release::Now, region, RegionRequest::Note(note))),
                 (Some(state), Some(token)) => {
                     let states = vec![(self.key.clone(), state.clone())];

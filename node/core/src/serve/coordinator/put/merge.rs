@@ -13,6 +13,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::StoreError;
 use crate::data::causality::State;
 use crate::data::map::ProvisionalClock;
+use crate::data::needs::feature_needed;
 use crate::data::record::state_hash;
 use crate::serve::coordinator::Role;
 use crate::serve::coordinator::checks::check_context;
@@ -30,6 +31,11 @@ pub(super) fn merge(replica: &mut Replica, start: &PutStart) -> Result<Result<(S
         Ok(incoming) => incoming,
         Err(why) => return Ok(Err(Failure::InvalidArgument(format!("a state is refused: {why}")))),
     };
+    // The sender may not have heard yet that a member of this region has gone back.
+    let is_too_new = feature_needed(&put.key, &incoming).is_some_and(|it| it.level() > replica.shared.members_level());
+    if is_too_new && !planted(Bug::NewerStateMerged) {
+        return Ok(Err(Failure::InvalidArgument("a state needs a newer release on all its nodes".to_owned())));
+    }
     replica.cause = Cause::Region { from: *from, hash: state_hash(encoded) };
     let Ok(local) = replica.load_for(&put.key, &incoming)? else { return Ok(Err(unsent(put).blaming_damage(true))) };
     let saved = save(replica, start, local, &incoming, ProvisionalClock::default())?;

@@ -5,7 +5,7 @@ use driftkv_core::id::Key;
 use driftkv_core::layout::Order;
 use driftkv_core::message::Message;
 
-use super::{ONE, THREE, plain, shared_keys};
+use super::{ONE, THREE, is_states, plain, shared_keys};
 use crate::invariants::Invariant;
 use crate::run::scenes::scenes;
 use crate::run::stage::Stage;
@@ -22,6 +22,8 @@ scenes! {
     an_older_region_is_declared_after_a_fraction: Regions((3, 1)),
     a_region_goes_back_unseen_before_a_fraction: Regions(ONE, ONE),
     a_member_goes_back_after_a_fraction: Regions(ONE, THREE),
+    a_member_goes_back_while_a_fraction_crosses: Regions(ONE, THREE),
+    a_member_returns_with_an_outdated_level: Regions(THREE, ONE),
     a_wrong_clock_is_reported_and_a_slow_link_is_not: Regions(THREE, ONE),
     a_deleted_key_waits_for_a_member_of_another_region: Regions(THREE, ONE),
 }
@@ -61,11 +63,20 @@ fn number() -> Key {
 
 /// Tries to store what release 0.4.0 would destroy, and expects this outcome.
 fn add_fraction(stage: &mut Stage, is_stored: bool) {
-    let put = stage.shared.command(&number(), "INCRBYFLOAT 0.5");
-    stage.shared.write(&mut stage.world, 0, (put, None));
-    stage.wait(300);
-    let has_state = !stage.world.state(stage.world.owners(0, &number())[0], &number()).is_empty();
-    stage.expect(Invariant::RegionsConverge, has_state == is_stored, &format!("a fraction is stored: {is_stored}"));
+    let has_state = |Stage { world, .. }: &Stage| !world.state(world.owners(0, &number())[0], &number()).is_empty();
+    // A first owner refuses transactions until its handover has ended.
+    for _ in 0..5 {
+        if !has_state(stage) {
+            let put = stage.shared.command(&number(), "INCRBYFLOAT 0.5");
+            stage.shared.write(&mut stage.world, 0, (put, None));
+            stage.wait(300);
+        }
+    }
+    stage.expect(
+        Invariant::RegionsConverge,
+        has_state(stage) == is_stored,
+        &format!("a fraction is stored: {is_stored}"),
+    );
 }
 
 fn expect_refusal(stage: &mut Stage, effect: &str) {
@@ -105,7 +116,7 @@ fn a_region_goes_back_unseen_before_a_fraction(stage: &mut Stage) {
     stage.put_shared(1, &plain());
     stage.world.recover();
     stage.wait(3_000);
-    let is_apart = stage.world.state(1, &number()).is_empty() && stage.world.state(0, &plain()).is_empty();
+    let is_apart = stage.world.status(0).regions[0].states_sent == 0 && stage.world.state(0, &plain()).is_empty();
     stage.expect(Invariant::RegionsConverge, is_apart, "no state of the bucket crosses");
     expect_refusal(stage, "exchanged");
     stage.world.restart_at_level(1, LEVEL);
@@ -121,6 +132,31 @@ fn a_member_goes_back_after_a_fraction(stage: &mut Stage) {
     stage.expect(Invariant::RegionsConverge, is_refused, "the member is refused");
     stage.expect(Invariant::RegionsConverge, levels(stage, 0) == [LEVEL; 2], "it switches no feature off");
     stage.world.restart_at_level(3, LEVEL);
+}
+
+fn a_member_goes_back_while_a_fraction_crosses(stage: &mut Stage) {
+    stage.world.wan.holds.push((0, is_states));
+    add_fraction(stage, true);
+    let call = stage.held(0, is_states).remove(0);
+    let old = if call.1 == 3 { 2 } else { 3 };
+    stage.world.restart_at_level(old, OLD);
+    stage.wait_until("the member serves", |stage| stage.world.is_serving(old));
+    stage.deliver(call);
+    let is_open = (1..4).all(|node| stage.world.status(node).survey.level_needed == 0);
+    stage.expect(Invariant::RegionsConverge, is_open, "its region stores no fraction");
+    stage.world.restart_at_level(old, LEVEL);
+}
+
+fn a_member_returns_with_an_outdated_level(stage: &mut Stage) {
+    stage.world.crash(2);
+    stage.world.restart_at_level(3, OLD);
+    stage.wait_until("the level is heard", |stage| (0..2).all(|node| levels(stage, node) == [LEVEL, OLD]));
+    stage.world.cut_regions(0, 1, Cut::Broken);
+    stage.wait(3_000);
+    stage.world.start(2);
+    stage.wait(6_000);
+    let is_newer = (0..3).all(|node| levels(stage, node) == [LEVEL, OLD]);
+    stage.expect(Invariant::RegionsConverge, is_newer, "all know the level that was heard last");
 }
 
 fn a_wrong_clock_is_reported_and_a_slow_link_is_not(stage: &mut Stage) {

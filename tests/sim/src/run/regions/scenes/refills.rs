@@ -4,6 +4,7 @@ use driftkv_core::effect::AdminRequest;
 use driftkv_core::store::Flaw;
 
 use super::{ONE, THREE, plain};
+use crate::invariants::Invariant;
 use crate::run::losses;
 use crate::run::scenes::scenes;
 use crate::run::stage::Stage;
@@ -13,6 +14,7 @@ scenes! {
     the_only_copy_in_a_region_is_lost: Regions((3, 1), THREE),
     the_only_copy_is_lost_in_a_cut_and_all_nodes_restart: Regions((3, 1), THREE),
     the_sender_of_a_refill_cannot_reach_the_region: Regions((3, 1), THREE),
+    a_node_is_down_while_its_region_refills_another: Regions((3, 1), (3, 1)),
     a_full_sync_is_asked_for_in_a_cut: Regions(THREE, ONE),
     a_damaged_key_is_given_up_in_a_cut: Regions(ONE, ONE),
 }
@@ -42,8 +44,30 @@ fn restart_all_and_end_the_cut(stage: &mut Stage) {
 
 fn the_only_copy_in_a_region_is_lost(stage: &mut Stage) {
     deliver(stage, 3);
+    stage.world.crash(5);
     lose_the_copy(stage);
-    stage.wait_until("the key comes back", is_back);
+    stage.wait_until("two of three owners end the refill", |stage| count_waiting(stage) == 0);
+    stage.expect(Invariant::RegionsConverge, is_back(stage), "the key is back by then");
+}
+
+/// How many members of the first region wait for a refill.
+fn count_waiting(Stage { world, .. }: &Stage) -> usize {
+    world.members_of(0).into_iter().filter(|node| world.status(*node).regions[0].owes_refill).count()
+}
+
+/// It has the only copy there.
+fn a_node_is_down_while_its_region_refills_another(stage: &mut Stage) {
+    deliver(stage, 3);
+    let holder = stage.world.owners(1, &plain())[0];
+    stage.world.crash(holder);
+    lose_the_copy(stage);
+    stage.wait(6_000);
+    stage.expect(Invariant::RegionsConverge, count_waiting(stage) == 3, "the refill waits for the node");
+    stage.world.start(holder);
+    stage.wait_until("the refill ends", |stage| count_waiting(stage) == 0);
+    stage.expect(Invariant::RegionsConverge, is_back(stage), "the key is back by then");
+    restart_all_and_end_the_cut(stage);
+    stage.expect(Invariant::RegionsConverge, count_waiting(stage) == 0, "its end is remembered");
 }
 
 fn the_only_copy_is_lost_in_a_cut_and_all_nodes_restart(stage: &mut Stage) {
