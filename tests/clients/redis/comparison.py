@@ -82,7 +82,7 @@ def essence(words: Command, reply: Reply) -> object:
         # The others describe the product and the connection.
         shared = [b"proto", b"mode", b"role", b"server"]
         return reply.mark, sorted(pair for pair in pairs(reply.items) if pair[0].text in shared)
-    if name in [b"INFO", b"COMMAND"] or (name, *words[1:]) == (b"CLIENT", b"ID"):
+    if name in [b"INFO", b"COMMAND", b"MEMORY"] or (name, *words[1:]) == (b"CLIENT", b"ID"):
         return reply.mark
     return reply.mark, reply.text, [essence((b"",), item) for item in reply.items]
 

@@ -75,4 +75,11 @@ return #cjson.encode(cjson.decode(('['):rep(127) .. (']'):rep(127)))
 return {(pcall(cjson.decode, '')), (pcall(cjson.decode, 'info')), (pcall(cjson.decode, '[1 2]'))}
 return {(pcall(cjson.decode, '2030-01-02')), (pcall(cjson.decode, '"\\ud800"'))}
 return cjson.decode(false)
+return table.concat(cjson.decode('[007, +1, 1., -0x1f, 1e999, -inf, "1\\"2", "\\\\", 3]\0x'), ' ')
+return cjson.decode('1767225600.1234567') == 1767225600.1234567
+return {(pcall(cjson.decode, '01 Jan')), (pcall(cjson.decode, '0xyz')), (pcall(cjson.decode, '.5'))}
+return {pcall(string.byte, ('x'):rep(99), 1, 99)}
+return ('x'):rep(99):byte(1, 99)
+local function f() return pcall(f) end return (f())
+return {pcall(error, 'no')}
 """.strip().splitlines()

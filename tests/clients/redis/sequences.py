@@ -50,6 +50,7 @@ ANY_TYPE = """
 MANY_KEYS = """
     MGET <key> [<key>] [<key>]; MSET <key> <value> [<key>_<value>] [<key>_<value>]
     DEL <key> <key> [<key>]; UNLINK <key> <key>; EXISTS <key> <key> [<key>]
+    MEMORY USAGE <key> [SAMPLES_<int>]
 """
 NO_KEY = "PING [<value>]; ECHO <value>; TIME; UNWATCH; READONLY|READWRITE"
 OUTSIDE_BLOCKS = """

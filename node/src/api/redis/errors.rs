@@ -45,7 +45,8 @@ impl Session {
                 let text = String::from_utf8_lossy(error.get(..READ_BYTES_MAX).unwrap_or(error));
                 let Class { code, refusal } = classify(&text);
                 if let Some((reason, name)) = refusal.filter(|_| !self.is_stranger()) {
-                    self.api.kv.handle.metrics().redis_errors().record(reason, name, self.database, &text);
+                    let why = text.trim_start_matches("ERR ");
+                    self.api.kv.handle.metrics().redis_errors().record(reason, name, self.database, why);
                 }
                 if let Some((code, rest)) = code.filter(|_| self.api.has_error_codes).zip(error.strip_prefix(b"ERR")) {
                     *error = [code.as_bytes(), rest].concat().into();
@@ -62,6 +63,8 @@ fn classify(error: &str) -> Class {
     let refusal = refusal(text).filter(|_| !text.contains("its WATCH has failed"));
     let code = match refusal {
         _ if text.starts_with("outcome unknown: ") => Some("UNCERTAIN"),
+        // Valkey has this error too, and clients know its words and connect again.
+        Some((Reason::Limit, "connections")) => None,
         Some((Reason::Unsupported, _)) => Some("UNSUPPORTED"),
         Some((Reason::Allowance, _)) => Some("NOTALLOWED"),
         Some((Reason::Limit, _)) if !text.starts_with("not applied: overloaded") => Some("LIMIT"),

@@ -2,7 +2,7 @@
 -- A script gets nothing that loads code, catches the end of a budget, or loops in C for as long as an argument says.
 local call, sha1hex, open, null, no_memory = ...
 local error, next, pcall, select, type, unpack = error, next, pcall, select, type, unpack
-local find, rep, insert, remove, sort = string.find, string.rep, table.insert, table.remove, table.sort
+local find, rep, sub, insert, remove, sort = string.find, string.rep, string.sub, table.insert, table.remove, table.sort
 
 -- Ends the script at one of our limits. Unlike other errors, these take back what it has written.
 local has_met_limit = false
@@ -18,13 +18,27 @@ local function check_catchable(problem)
   end
 end
 
+-- The `pcall` of Lua makes no room on its stack after many results, so it gets them in one table.
+local function pack(...) return { count = select("#", ...), ... } end
+local function packed(run, ...) return pack(run(...)) end
+local _, place_of_packed = pcall(packed, error, "")
+
+-- Returns true and the packed results, or false and an error that does not blame `packed`.
+local function protected(...)
+  local is_done, result = pcall(packed, ...)
+  if type(result) == "string" and sub(result, 1, #place_of_packed) == place_of_packed then
+    result = sub(result, #place_of_packed + 1)
+  end
+  return is_done, result
+end
+
 -- Returns the results of a protected call, in which `handle` replaces an error.
-local function caught(handle, is_done, ...)
-  if is_done then return true, ... end
-  check_catchable((...))
-  local is_handled, result = pcall(handle, (...))
-  if is_handled then return false, result end
+local function caught(handle, is_done, result)
+  if is_done then return true, unpack(result, 1, result.count) end
   check_catchable(result)
+  local is_handled, handled = protected(handle, result)
+  if is_handled then return false, handled[1] end
+  check_catchable(handled)
   return false, "error in error handling"
 end
 
@@ -128,8 +142,8 @@ local world = {
   redis = redis, server = redis, string = string, math = math,
   assert = assert, error = error, ipairs = ipairs, next = next, pairs = pairs, rawequal = rawequal, rawget = rawget,
   rawset = rawset, select = select, tonumber = tonumber, tostring = tostring, type = type,
-  pcall = function(...) return caught(text_of, pcall(...)) end,
-  xpcall = function(run, handle) return caught(handle, pcall(run)) end,
+  pcall = function(...) return caught(text_of, protected(...)) end,
+  xpcall = function(run, handle) return caught(handle, protected(run)) end,
   unpack = function(list, first, last) return unpack(list, small(first or 1), small(last or #list)) end,
   table = {
     concat = table.concat,
@@ -160,6 +174,7 @@ local world = {
 return function(script, keys, arguments)
   world.KEYS, world.ARGV = keys, arguments
   setfenv(script, setmetatable({}, { __index = setmetatable(world, { __index = missing }), __newindex = read_only }))
-  local is_done, result = pcall(script)
+  local is_done, result = protected(script)
+  if is_done then result = result[1] end
   return is_done, result, has_met_limit
 end

@@ -61,11 +61,12 @@ pub static SERVER_COMMANDS: &[ServerCommand] = &[
     command("CLIENT", -2, None, "ID, SETNAME, GETNAME and SETINFO"),
     command("COMMAND", -1, None, "COUNT, INFO and LIST; DOCS is empty"),
     command("CONFIG", -2, None, "GET"),
+    command("MEMORY", -2, None, "USAGE, an estimate for one copy"),
     command("FUNCTION", -2, None, "FLUSH, which finds none"),
 ];
 
 /// The subcommands, each with its arity.
-const SUBCOMMANDS: [(&str, &str, i32); 13] = [
+const SUBCOMMANDS: [(&str, &str, i32); 14] = [
     ("CLIENT", "ID", 2),
     ("CLIENT", "GETNAME", 2),
     ("CLIENT", "SETNAME", 3),
@@ -76,6 +77,7 @@ const SUBCOMMANDS: [(&str, &str, i32); 13] = [
     ("COMMAND", "LIST", 2),
     ("CONFIG", "GET", -3),
     ("FUNCTION", "FLUSH", -2),
+    ("MEMORY", "USAGE", -3),
     ("SCRIPT", "LOAD", 3),
     ("SCRIPT", "EXISTS", -3),
     ("SCRIPT", "FLUSH", -2),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use driftkv_core::redis::{Allowance, Call, Combine, Command, Database, Frame, Script, Step, integer};
+use driftkv_core::redis::{Allowance, Call, Combine, Command, Database, Frame, Script, Step, integer, memory_usage};
 
 use super::block::{Block, Watch};
 use super::parser::Limits;
@@ -143,6 +143,9 @@ impl Session {
         if let ("EVAL", [text, ..]) | ("SCRIPT", [_, text]) = (command.name, rest) {
             lua::check_limits(text).map_err(Frame::error)?;
         }
+        if let ("MEMORY", [_, key, ..]) = (command.name, rest) {
+            self.selected().and_then(|_| self.check_key(key))?;
+        }
         if command.needs == Some(Allowance::Scripts) {
             self.store()?.check_write()?;
         }
@@ -162,6 +165,9 @@ impl Session {
             }
             let text = self.api.scripts.text(&self.api.identity, command.name, rest).await?;
             return self.script(text, rest);
+        }
+        if let ("MEMORY", [_, words @ ..]) = (command.name, rest) {
+            return memory_usage(words.to_vec());
         }
         self.run_server_command(command.name, rest).await.map(Call::fixed)
     }

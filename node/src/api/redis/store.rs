@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_core::config::Mode;
-use driftkv_core::effect::{Failure, Get, List, Listed, Put, ReadMode, Reply, Request};
+use driftkv_core::effect::{Failure, Get, Health, List, Listed, Put, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::redis::{Database, Frame, Outcome, SCRIPTS_MAX, STEPS_MAX, Snapshot, Step, Transaction};
 use driftkv_proto::v1;
@@ -215,7 +215,10 @@ impl Store<'_> {
             };
             // An attempt with hardly any time would only turn a certain failure into an unknown outcome.
             left = deadline.saturating_duration_since(Instant::now() + pause);
-            if self.has_timed_out.fetch_or(left < self.api.timeout / 10, Ordering::Relaxed)
+            // A node whose disk stands still sends its clients to another at once.
+            let is_stalled = matches!(failure, Failure::NotReady(_)) && self.api.kv.handle.health() == Health::Stalled;
+            if is_stalled
+                || self.has_timed_out.fetch_or(left < self.api.timeout / 10, Ordering::Relaxed)
                 || left < self.api.timeout / 10
             {
                 self.api.kv.handle.metrics().gave_up(&failure);

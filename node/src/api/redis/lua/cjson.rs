@@ -42,38 +42,67 @@ fn encode(arguments: &Arguments) -> Result<Value, Problem> {
 fn decode(arguments: &Arguments) -> Result<Value, Problem> {
     check_count(arguments)?;
     let (text, exhausted) = (arguments.string(1)?, &Cell::new(None));
-    let text = text.as_bytes();
+    let text = with_numbers_as_bits(&text.as_bytes(), arguments)?;
     let mut json = serde_json::Deserializer::from_slice(&text);
     let value = Decoder { arguments, exhausted }.deserialize(&mut json).and_then(|value| json.end().map(|()| value));
-    value.map_err(|error| exhausted.take().map_or_else(|| problem_of(&text, &error), Problem::Exhausted))
+    value.map_err(|error| exhausted.take().map_or_else(|| problem_of(&error), Problem::Exhausted))
 }
 
 fn check_count(arguments: &Arguments) -> Result<(), Problem> {
     if arguments.count == 1 { Ok(()) } else { Err(arguments.bad(1, "expected 1 argument")) }
 }
 
-fn problem_of(text: &[u8], error: &serde_json::Error) -> Problem {
+/// Replaces each number by the bits of its value, and ends the text at a zero byte. Lua CJSON reads numbers as C does,
+/// while `serde_json` refuses `007` and `nan`, and rounds long ones differently.
+fn with_numbers_as_bits(mut text: &[u8], arguments: &Arguments) -> Result<Vec<u8>, Problem> {
+    let mut encoder = Encoder { arguments, out: Vec::with_capacity(text.len()) };
+    let is_in_word = |byte: &&u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
+    loop {
+        let length = match text {
+            [] | [0, ..] => return Ok(encoder.out),
+            [b'"', rest @ ..] => {
+                let mut is_escaped = false;
+                let is_end = |byte: &u8| {
+                    let is_end = *byte == b'"' && !is_escaped;
+                    is_escaped = *byte == b'\\' && !is_escaped;
+                    is_end
+                };
+                rest.iter().position(is_end).ok_or_else(|| malformed("a string has no end"))? + 2
+            }
+            _ => text.iter().take_while(is_in_word).count().max(1),
+        };
+        let (token, rest) = text.split_at(length);
+        match str::from_utf8(token).ok().and_then(number_of_c) {
+            Some(number) => encoder.write(number.to_bits().to_string().as_bytes())?,
+            None => encoder.write(token)?,
+        }
+        text = rest;
+    }
+}
+
+fn number_of_c(word: &str) -> Option<f64> {
+    match word.split_once(['x', 'X']) {
+        Some((zero @ ("0" | "+0" | "-0"), digits)) => {
+            Some((u128::from_str_radix(digits, 16).ok()? as f64).copysign(zero.parse().ok()?))
+        }
+        _ => word.parse().ok().filter(|_| !word.starts_with('.')),
+    }
+}
+
+fn problem_of(error: &serde_json::Error) -> Problem {
     let why = error.to_string();
-    let line = text.split(|byte| *byte == b'\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
     if why.starts_with("recursion limit") {
         Problem::Unsupported("cjson.decode of more than 127 levels")
     } else if why.starts_with("invalid unicode code point") || why.starts_with("control character") {
         Problem::Unsupported("cjson.decode of a string with raw control characters or invalid UTF-8")
-    } else if has_number_of_c(line, error.column().saturating_sub(1)) {
-        Problem::Unsupported("cjson.decode of a number that is not JSON")
     } else {
-        Problem::Mistake(format!("Expected JSON, but found an error: {why}"))
+        // The position is not one of the script's text.
+        malformed(why.split(" at line ").next().unwrap_or_default())
     }
 }
 
-/// Whether the word at this index is a number for C but not for JSON, such as `007`, `0x1f` or `nan`.
-fn has_number_of_c(line: &[u8], index: usize) -> bool {
-    let is_border = |byte: &u8| !byte.is_ascii_alphanumeric() && !b"+-.".contains(byte);
-    let start = line.iter().take(index).rposition(is_border).map_or(0, |border| border + 1);
-    let word = line.get(start..).and_then(|rest| rest.split(is_border).next()).unwrap_or_default();
-    let word = String::from_utf8_lossy(word).to_ascii_lowercase();
-    let is_number = word.parse::<f64>().is_ok() || word.trim_start_matches(['+', '-']).starts_with("0x");
-    is_number && serde_json::from_str::<f64>(&word).is_err()
+fn malformed(why: &str) -> Problem {
+    Problem::Mistake(format!("Expected JSON, but found an error: {why}"))
 }
 
 fn unfit(kind: &str, why: &str) -> Problem {
@@ -209,16 +238,8 @@ impl<'de> Visitor<'de> for Decoder<'_> {
         Ok(Value::Boolean(is_true))
     }
 
-    fn visit_i64<E>(self, number: i64) -> Result<Value, E> {
-        Ok(Value::Number(number as f64))
-    }
-
-    fn visit_u64<E>(self, number: u64) -> Result<Value, E> {
-        Ok(Value::Number(number as f64))
-    }
-
-    fn visit_f64<E>(self, number: f64) -> Result<Value, E> {
-        Ok(Value::Number(number))
+    fn visit_u64<E>(self, bits: u64) -> Result<Value, E> {
+        Ok(Value::Number(f64::from_bits(bits)))
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Value, E> {
