@@ -686,7 +686,7 @@ export interface Write {
   isHidden: boolean;
   /**
    * `value` or `tombstone`. In a map: `field`, `tally`, `baseline`, `doubt`, `receipt` or `map`.
-   * A Redis key has the kinds of a map, and `expiry`.
+   * A Redis key has the kinds of a map, `expiry`, and `fraction` and `removed`, whose values are decimal places.
    */
   kind: string;
   /** The name of the field or counter, if it is text. */

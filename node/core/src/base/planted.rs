@@ -382,6 +382,8 @@ pub enum Bug {
     RedisRulesDoNotWait,
     /// The decimal places of a count never carry over into its whole part (Redis keys).
     FractionsNotCarried,
+    /// The same holds for the decimal places that compaction combines (Redis keys).
+    CompactionDoesNotCarry,
     /// A field that has expired no longer hides the older ones of its name (Redis keys).
     ExpiredWinnerUnhides,
     /// The times in a Redis key come from the wall clock alone (Redis keys).

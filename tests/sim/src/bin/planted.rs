@@ -236,6 +236,7 @@ const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     (Bug::RedisRulesDoNotWait, Invariant::ChangesStay, "an_upgrade_changes_no_stored_key"),
     (Bug::RedisRulesDoNotWait, Invariant::RefusalsAreTrue, "decimal_increments_wait_for_the_upgrade"),
     (Bug::BaselinesPileUp, Invariant::RecordsStaySmall, "a_rate_limit_is_heard_in_only_one_direction"),
+    (Bug::CompactionDoesNotCarry, Invariant::CountedOnce, "the_fractions_of_a_hundred_writers_are_combined"),
     (Bug::FractionsNotCarried, Invariant::CountedOnce, "decimal_increments_add_up"),
     (Bug::ExpiryEntryNotCopied, Invariant::ExpiriesAreKept, "an_increment_outlives_a_delete_but_not_its_ttl"),
     (Bug::NoBaselineAtExpiry, Invariant::RemovedForGood, "an_extension_does_not_revive_an_expired_count"),

@@ -14,6 +14,7 @@ use crate::base::id::{Incarnation, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Actor, Context, Dot, Epoch, Item, Part, Payload, State, Sum};
 use crate::data::redis::heeds_later_entries;
+use crate::data::redis::reap::carried_totals;
 
 /// A map is worth a round when it has so many more useless dots and writers than useful ones. That keeps a lone
 /// counter below 1 KiB.
@@ -141,6 +142,9 @@ pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> Sta
     // No node has a boot 0.
     let actor = Actor { incarnation: Incarnation(hash), epoch: Epoch { boot: 0, number } };
     next.retain(|_, payload| lifetimes.until(payload) > 0);
+    let is_redis = !lifetimes.names.is_empty();
+    let carried =
+        if is_redis && !planted(Bug::CompactionDoesNotCarry) { carried_totals(state) } else { BTreeMap::new() };
     // Expired counters take their dots too, or two rounds could give one dot to different counters.
     for ((name, until_ms), mut shares) in groups(state, &lifetimes.baselines) {
         if let Some(old) = old.as_ref().filter(|_| !planted(Bug::YoungProvisionalsCombined)) {
@@ -148,7 +152,7 @@ pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> Sta
         }
         // A remove between grant and drop leaves a baseline for this per-actor count, and so kills the new one.
         let Some(first) = shares.iter().find_map(|(_, payload)| actor_count_of(payload)) else { continue };
-        if shares.len() == 1 && !lifetimes.baselines.0.contains_key(&first.start) {
+        if shares.len() == 1 && !lifetimes.baselines.0.contains_key(&first.start) && !carried.contains_key(name) {
             continue;
         }
         let dot = Dot { actor, counter: next.top(actor) + 1 };
@@ -157,6 +161,7 @@ pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> Sta
             .iter()
             .filter_map(|(_, payload)| lifetimes.baselines.share(payload.item()?))
             .fold(0, i64::wrapping_add);
+        let total = carried.get(name).copied().unwrap_or(total);
         let item = Item { name: name.clone(), update_hash: 0, part: Part::ActorCount(Sum { start, total, ..first }) };
         next.add(dot, payload(RequestId(hash.into()), item, Bytes::new(), expiry(until_ms)));
         combined.extend(shares.iter().map(|(dot, _)| *dot));

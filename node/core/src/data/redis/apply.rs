@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use super::decimal::Decimal;
 use super::draft::{Draft, Edit};
-use super::generation::{Generation, is_fraction};
+use super::generation::Generation;
 use super::view::View;
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Actor, Dot, Item, Part, Payload, State, Sum, Timestamp};
@@ -90,7 +90,7 @@ impl Writing<'_> {
             self.mint(generation.qualify(name), Part::Field { time: self.time }, field);
         }
         let mut continued = BTreeSet::new();
-        for (name, amount) in self.amounts(generation, names) {
+        for (name, amount) in amounts(generation, names, &own) {
             let next = Dot { actor: self.author.actor, counter: self.counter + 1 };
             let (start, total) = own.get(&name).map_or((next, 0), |(_, sum)| (sum.start, sum.total));
             continued.extend(own.get(&name).map(|(dot, _)| *dot));
@@ -99,29 +99,6 @@ impl Writing<'_> {
         }
         self.stays.retain(|dot| !continued.contains(dot));
         continued
-    }
-
-    /// What the edits add to each count. The fractions of a name carry over into its whole part, so their sum stays
-    /// below one, and has room for about 90 that were written concurrently.
-    fn amounts(&self, generation: Generation, names: &BTreeMap<Bytes, Edit>) -> Vec<(Bytes, i64)> {
-        let (baselines, mut fractions, mut amounts) = (Baselines::of(self.before), BTreeMap::new(), Vec::new());
-        for (_, _, item) in items(self.before).filter(|(dot, _, it)| is_fraction(&it.name) && self.stays.contains(dot))
-        {
-            let sum: &mut i64 = fractions.entry(&item.name).or_default();
-            *sum = sum.wrapping_add(baselines.share(item).unwrap_or(0));
-        }
-        for (name, edit) in names {
-            let Some(mut amount) = edit.amount else { continue };
-            if let Some(fraction) = edit.fraction {
-                let name = generation.qualify_fraction(name);
-                let old = fractions.get(&name).copied().filter(|_| !planted(Bug::FractionsNotCarried)).unwrap_or(0);
-                let (carry, new) = Decimal::new(0, old).plus(Decimal::new(0, fraction)).parts();
-                amount = amount.wrapping_add(carry);
-                amounts.push((name, new.wrapping_sub(old)));
-            }
-            amounts.push((generation.qualify(name), amount));
-        }
-        amounts
     }
 
     /// Leaves a baseline for each count that goes. Only the writer of a count knows that it is over, and needs none.
@@ -189,4 +166,26 @@ impl Writing<'_> {
         let dot = Dot { actor: self.author.actor, counter: self.counter };
         self.new.push((dot, payload(self.author.request, item, value, None)));
     }
+}
+
+/// What the edits add to each of the author's `own` counts. Its fraction carries over into its whole part, and so stays
+/// below one. It must leave the fractions of others alone, because concurrent writers would all carry them.
+fn amounts(
+    generation: Generation,
+    names: &BTreeMap<Bytes, Edit>,
+    own: &BTreeMap<&Bytes, (Dot, Sum)>,
+) -> Vec<(Bytes, i64)> {
+    let mut amounts = Vec::new();
+    for (name, edit) in names {
+        let Some(mut amount) = edit.amount else { continue };
+        if let Some(fraction) = edit.fraction {
+            let name = generation.qualify_fraction(name);
+            let old = own.get(&name).filter(|_| !planted(Bug::FractionsNotCarried)).map_or(0, |(_, sum)| sum.total);
+            let (carry, new) = Decimal::new(0, old).plus(Decimal::new(0, fraction)).parts();
+            amount = amount.wrapping_add(carry);
+            amounts.push((name, new.wrapping_sub(old)));
+        }
+        amounts.push((generation.qualify(name), amount));
+    }
+    amounts
 }

@@ -57,7 +57,7 @@ enum Content {
 struct Parts {
     field: Option<Bytes>,
     count: Option<i64>,
-    fraction: Option<i64>,
+    fraction: Option<Decimal>,
 }
 
 impl View {
@@ -178,12 +178,14 @@ impl Parts {
         match content {
             Content::Field { bytes, .. } => self.field = Some(bytes.clone()),
             Content::Count(amount) => self.count = Some(amount.wrapping_add(self.count.unwrap_or(0))),
-            Content::Fraction(amount) => self.fraction = Some(amount.wrapping_add(self.fraction.unwrap_or(0))),
+            Content::Fraction(amount) => {
+                self.fraction = Some(Decimal::new(0, *amount).plus(self.fraction.unwrap_or_default()))
+            }
         }
     }
 
     fn has_counts(&self) -> bool {
-        self.count.or(self.fraction).is_some()
+        self.count.is_some() || self.fraction.is_some()
     }
 
     /// `None` if there are no counts, or if the field is no number that they can be added to.
@@ -191,7 +193,9 @@ impl Parts {
         let field = self.field.as_deref().unwrap_or(b"0");
         let text = match self.fraction {
             None => self.count?.wrapping_add(integer(field)?).to_string(),
-            Some(units) => Decimal::parse(field).ok()?.plus(Decimal::new(self.count.unwrap_or(0), units)).to_string(),
+            Some(places) => {
+                Decimal::parse(field).ok()?.plus(Decimal::new(self.count.unwrap_or(0), 0)).plus(places).to_string()
+            }
         };
         Some(text.into())
     }

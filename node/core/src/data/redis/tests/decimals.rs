@@ -3,7 +3,7 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::expiries::{Replicas, turns};
+use super::expiries::{Event, Replicas, turns};
 use super::{START_MS, step, try_write};
 use crate::base::feature::Feature;
 use crate::base::id::Key;
@@ -62,9 +62,21 @@ fn decimal_increments_merge_like_whole_ones() {
     assert_eq!(play("1 SET k 2.25"), "2.75 endless");
     assert_eq!(play("1 SET k text"), "text endless");
     assert_eq!(play("1 INCRBYFLOAT k 0.25; 1 INCR k"), "2.5 endless");
+    assert_eq!(Replicas::default().play("0 SET k 1; heal; 0 SET k 1.5; 1 INCR k"), "1.5 endless");
 }
 
-/// The same writer makes all carries, so the totals of both wrap around.
+#[test]
+fn three_writers_in_step_stay_exact_with_and_without_compaction() {
+    for event in [Event::Nothing, Event::Round] {
+        let mut replicas = Replicas::default();
+        for round in 1..300 {
+            let shown = replicas.play("0 INCRBYFLOAT k 0.9; 1 INCRBYFLOAT k 0.9; 2 INCRBYFLOAT k 0.9");
+            assert_eq!(shown, format!("{} endless", f64::from(27 * round) / 10.0));
+            replicas.meet(&(0, event.clone(), 0));
+        }
+    }
+}
+
 #[test]
 fn writers_that_take_turns_stay_exact() {
     let turns = "0 INCRBYFLOAT k 0.9; heal; 1 INCRBYFLOAT k 0.1; heal; ".repeat(300);

@@ -138,7 +138,7 @@ proptest! {
         prop_assert_eq!(&replicas.states[0], &before);
     }
 
-    /// Neither time nor later commands, old states, reaping or a member of 0.4.0 show what the merge has hidden.
+    /// Neither time nor reaping nor later commands show what a merge has hidden, even if those write no end markers.
     #[test]
     fn what_has_lost_does_not_return(mut replicas in histories(), later in vec((turns(), transactions(), any::<bool>()), 1..12)) {
         let mut plain = value(&replicas.heal(), replicas.now_ms());
@@ -271,4 +271,29 @@ fn as_an_exception_a_loser_returns_if_its_winner_is_deleted_before_they_meet() {
 fn as_an_exception_a_counter_that_is_deleted_before_its_expire_may_be_left_without_one() {
     assert_eq!(play("0 INCR k; heal; 1 INCR k; 0 DEL k; 0 PEXPIRE k 50"), "1 endless");
     assert_eq!(play("0 INCR k; heal; 1 INCR k; 1 PEXPIRE k 50 NX; 0 DEL k; 0 PEXPIRE k 50 NX"), "1 expiring");
+}
+
+/// The same happens if its `EXPIRE` comes just after the expiry that it had from the deleted counter.
+#[test]
+fn as_an_exception_a_counter_loses_an_expiry_that_it_had_only_from_a_deleted_one() {
+    let mut replicas = Replicas::default();
+    replicas.run(0, "SET k 1 PX 50");
+    replicas.meet(&(2, Event::Prompt(0), 10));
+    replicas.run(0, "DEL k");
+    replicas.elapsed_ms += 39;
+    replicas.run(1, "INCR k");
+    replicas.meet(&(1, Event::Prompt(2), 2));
+    assert_eq!(replicas.play("1 PEXPIRE k 50"), "1 endless");
+}
+
+/// Otherwise the last holder of a lock could prolong or shorten that of the next.
+#[test]
+fn as_an_exception_an_expiry_goes_with_the_value_that_another_side_has_replaced() {
+    assert_eq!(play("0 SET k a PX 50; heal; 0 SET k b PX 50; 1 PEXPIRE k 9000; wait"), "none");
+    assert_eq!(play("0 SET k a; heal; 0 SET k b; 1 PEXPIRE k 50; wait"), "b endless");
+}
+
+#[test]
+fn a_key_that_begins_anew_is_free_of_all_expiries_up_to_its_last() {
+    assert_eq!(play("1 HSET k a 1; 1 PEXPIRE k 50; 0 SET k x PX 50; 0 DEL k; 0 HSET k b 2; wait"), "a1 b2 endless");
 }

@@ -27,6 +27,7 @@ scenes! {
     a_loser_stays_hidden_beside_0_4_0: Three,
     an_upgrade_changes_no_stored_key: Three,
     decimal_increments_add_up: Three,
+    the_fractions_of_a_hundred_writers_are_combined: Three,
     decimal_increments_wait_for_the_upgrade: Three,
 }
 
@@ -132,6 +133,21 @@ fn decimal_increments_add_up(stage: &mut Stage) {
         stage.state(LEFT).dots().filter(|(_, payload)| payload.value.is_some()).count() == 3
     });
     expect_shown(stage, (CountedOnce, "string 99.3"));
+}
+
+/// Each restart makes a new writer.
+fn the_fractions_of_a_hundred_writers_are_combined(stage: &mut Stage) {
+    stage.world.judge_mut().redis = None;
+    for _ in 0..100 {
+        run(stage, LEFT, "INCRBYFLOAT 0.99");
+        (0..3).for_each(|node| stage.world.restart(node));
+        stage.wait_until("all serve", |stage| (0..3).all(|node| stage.world.is_serving(node)));
+        stage.wait(20);
+    }
+    stage.wait_until("the counts are combined", |stage| {
+        stage.state(LEFT).dots().filter(|(_, payload)| payload.value.is_some()).count() == 2
+    });
+    expect_shown(stage, (CountedOnce, "string 99"));
 }
 
 fn decimal_increments_wait_for_the_upgrade(stage: &mut Stage) {
