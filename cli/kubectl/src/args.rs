@@ -369,7 +369,7 @@ pub enum RegionCommand {
     },
     /// Wait until another region has all that this one has acknowledged so far
     ///
-    /// All members must run, and the region must answer. Writes that come later are not waited for. If either
+    /// All members must run. Writes that come later are not waited for. If either
     /// region has lost a node, this also waits until the other has refilled it.
     Wait(WaitArgs),
     /// Start a full sync with another region, in both directions

@@ -15,7 +15,7 @@ mod tests;
 pub use drain::{Arrival, GiveUp, Obstacle};
 pub use driftkv_config::regions::{Declaration, RegionError, check_name};
 use driftkv_proto::v1::{Layout, Region, RegionDeclaration, SharedBucket};
-pub use refill::misses_refill;
+pub use refill::{has_old_nodes, missed_refill};
 pub use summary::{BEHIND_MS, Backlog, State, Summary, summarize};
 
 /// The declaration as `EditLayoutRequest.regions` takes it. Buckets without regions are left out.

@@ -90,8 +90,8 @@ pub async fn propose(view: &View, request: EditLayoutRequest) -> Result<EditLayo
 
 /// Makes a change, or shows what it would move. Returns the cluster at its end, if the flags ask to wait.
 pub async fn carry_out(view: &View, request: EditLayoutRequest, how: MoveArgs) -> Result<Option<View>, Failure> {
-    let reply = propose(view, EditLayoutRequest { dry_run: how.dry_run, ..request.clone() }).await?;
     warn_of_stale_reads(view, &request.lost);
+    let reply = propose(view, EditLayoutRequest { dry_run: how.dry_run, ..request.clone() }).await?;
     if let Some(next) = &reply.preview {
         return style::print(preview::text(Paint::stdout(), view, next)).map(|()| None);
     }

@@ -33,6 +33,9 @@ pub async fn run(args: &RemoveArgs, endpoints: &Endpoints) -> Result<(), Failure
         return style::print_text(&format!("cluster {} was given up already; nothing to change\n", hex(&id)));
     }
     check_id(&view.layout, name, &id)?;
+    if let Some(warning) = regions::missed_refill(&members(&view), name) {
+        style::note(&format!("warning: {warning}"));
+    }
     let what = if args.accept_loss { LOST } else { drain(name, args.timeout, endpoints).await? };
     let request = |layout: &Layout| {
         // Somebody else may have been faster, and a successor may have the name by now.
@@ -66,6 +69,9 @@ async fn drain(name: &str, limit: Option<Duration>, endpoints: &Endpoints) -> Re
         Ok(match arrival.look_to_give_up(&view.layout, &members(view), asked_at, answered_at) {
             GiveUp::Drained => Step::Done("both backlogs had drained"),
             GiveUp::Received => Step::Done("its backlog had drained"),
+            GiveUp::Unrefilled => {
+                Step::Done("it may have keys that this region has lost, so export it before you delete it")
+            }
             GiveUp::AtOnce => Step::Done(LOST),
             GiveUp::Wait(Obstacle::Interrupted) => {
                 return Err(Failure::unavailable(format!("the link to {name} broke before the backlogs drained")));

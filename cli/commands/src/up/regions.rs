@@ -252,7 +252,9 @@ impl Drains {
                 continue;
             };
             match arrival.look_to_give_up(layout, &region::members(view), asked_at, answered_at) {
-                GiveUp::AtOnce | GiveUp::Received | GiveUp::Drained => ids.push(held.cluster_id.clone()),
+                GiveUp::AtOnce | GiveUp::Received | GiveUp::Drained | GiveUp::Unrefilled => {
+                    ids.push(held.cluster_id.clone())
+                }
                 GiveUp::Wait(obstacle) => {
                     waiting.push(format!("{} is given up when it has drained: {obstacle}", held.name))
                 }

@@ -43,8 +43,8 @@ pub enum Obstacle {
     Sending { node: String, keys: u64, partitions: u32 },
     #[error("it has yet to say whether it has lost a node")]
     LossesUnknown,
-    #[error("this region has lost a node, and {node} is still offering it all keys again")]
-    Refilling { node: String },
+    #[error("some of its nodes have yet to offer their keys again, after this region has lost a node")]
+    Refilling,
     #[error("it has stopped answering while the backlogs drained, and counts as lost after ten minutes of silence")]
     Interrupted,
     #[error("only {reported} of its nodes have reported their backlog lately")]
@@ -64,6 +64,8 @@ pub enum GiveUp {
     Received,
     /// Both backlogs have drained.
     Drained,
+    /// Its backlog has drained, but it is too old to send again what this region has lost with a node.
+    Unrefilled,
     /// It still answers, and writes are on their way.
     Wait(Obstacle),
 }
@@ -134,8 +136,8 @@ impl Arrival {
         }
         self.look_at_ours(layout, members)?;
         let age = self.since_hints.as_mut().map(|stopwatch| stopwatch.read(members, &self.region));
-        refill::losses_known(members, &self.region, age.unwrap_or_default())?;
-        refill::refilled(layout, members, &self.region)
+        refill::refilled(members, &self.region)?;
+        refill::losses_known(members, &self.region, age.unwrap_or_default())
     }
 
     fn look_at_ours(&mut self, layout: &Layout, members: &[&StatusReply]) -> Result<(), Obstacle> {
@@ -176,15 +178,17 @@ impl Arrival {
         self.note_signs_of_life(members, asked_at);
         let round_trip = Duration::from_millis(summary.round_trip_ms.unwrap_or(0));
         let theirs = self.look_at_theirs(members, asked_at.saturating_sub(round_trip), answered_at);
+        let theirs = theirs.and(refill::refilled(members, &self.region));
+        let drained = |how| refill::missed_refill(members, &self.region).map_or(how, |_| GiveUp::Unrefilled);
         // Members that have just started have not had the time to reach it, and no answer comes behind a large state.
         let is_crossing = members.iter().filter_map(|member| view_of(member, &self.region)).any(|it| it.is_crossing);
         let is_silent = summary.state == State::Unreachable && summary.silent_ms >= FIRST_ANSWER_MS && !is_crossing;
         if !is_silent && summary.state != State::Refused {
-            return ours.and(theirs).map_or_else(GiveUp::Wait, |()| GiveUp::Drained);
+            return ours.and(theirs).map_or_else(GiveUp::Wait, |()| drained(GiveUp::Drained));
         }
         // Our calls do not get through, but what can be lost depends on its calls. Reports are rare on a slow link.
         if summary.receiving.is_some() || called_ms(members, &self.region).is_some() {
-            return theirs.map_or_else(GiveUp::Wait, |()| GiveUp::Received);
+            return theirs.map_or_else(GiveUp::Wait, |()| drained(GiveUp::Received));
         }
         if self.heard_at.is_some_and(|at| asked_at < at + SILENCE_MAX) {
             return GiveUp::Wait(Obstacle::Interrupted);

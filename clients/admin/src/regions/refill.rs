@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use driftkv_proto::v1::{Layout, StatusReply, SyncReasons};
+use driftkv_proto::v1::{StatusReply, SyncReasons};
 
 use super::Obstacle;
-use super::summary::{reports, view_of};
+use super::summary::view_of;
 
 /// The reasons for which the members have begun full syncs to `region`. Each is listed once if they agree.
 pub(super) fn reasons(members: &[&StatusReply], region: &str) -> Vec<SyncReasons> {
@@ -23,33 +23,34 @@ pub(super) fn losses_known(members: &[&StatusReply], region: &str, age: Duration
     let views = members.iter().filter_map(|member| view_of(member, region));
     let known = views.filter_map(|view| Some((view.is_reachable, Duration::from_millis(view.losses_known_ms?))));
     let is_known = known.max().is_none_or(|(_, oldest)| oldest < age);
-    if is_known && reasons(members, region).len() <= 1 { Ok(()) } else { Err(Obstacle::LossesUnknown) }
-}
-
-/// Demands that `region` has sent again what this one may have lost. The other owners of its partitions speak for one
-/// node that is down.
-pub(super) fn refilled(layout: &Layout, members: &[&StatusReply], region: &str) -> Result<(), Obstacle> {
-    if !has_lost(layout) || has_old_nodes(members, region) {
-        return Ok(());
+    if reasons(members, region).len() > 1 {
+        return Err(Obstacle::Unconfirmed);
     }
-    let reports = reports(members, region);
-    if let Some((busy, _)) = reports.iter().find(|(progress, _)| progress.is_filling) {
-        return Err(Obstacle::Refilling { node: busy.node.clone() });
-    }
-    let is_complete = !reports.is_empty() && reports.iter().all(|(it, _)| it.members as usize <= reports.len() + 1);
-    if is_complete { Ok(()) } else { Err(Obstacle::Unreported { reported: reports.len() }) }
+    if is_known { Ok(()) } else { Err(Obstacle::LossesUnknown) }
 }
 
-/// Whether one of the two regions is known to have lost a node, while some nodes are too old to refill it.
-pub fn misses_refill(layout: &Layout, members: &[&StatusReply], region: &str) -> bool {
-    let has_loss = has_lost(layout) || reasons(members, region).iter().any(|it| it.lost_version > 0);
-    has_loss && has_old_nodes(members, region)
+/// Demands that `region` has sent again what this one may have lost, if it can.
+pub(super) fn refilled(members: &[&StatusReply], region: &str) -> Result<(), Obstacle> {
+    if is_owed(members, region) && !has_old_nodes(members, region) { Err(Obstacle::Refilling) } else { Ok(()) }
 }
 
-fn has_lost(layout: &Layout) -> bool {
-    layout.former.iter().any(|former| former.is_lost)
+/// Says that this region has lost a node which `region` cannot refill, if that is so.
+pub fn missed_refill(members: &[&StatusReply], region: &str) -> Option<String> {
+    (is_owed(members, region) && has_old_nodes(members, region)).then(|| {
+        format!(
+            "{region} may have the only copies of keys that this region has lost with a node, and release 0.4.0 sends those only once a week; upgrade both regions before you delete {region}"
+        )
+    })
 }
 
-fn has_old_nodes(members: &[&StatusReply], region: &str) -> bool {
+/// Whether either region has nodes that neither report losses nor refill them.
+pub fn has_old_nodes(members: &[&StatusReply], region: &str) -> bool {
     members.iter().filter_map(|member| view_of(member, region)).any(|view| view.losses_known_ms.is_none())
+}
+
+/// One member that knows of the last loss and of the end of its refill is enough.
+fn is_owed(members: &[&StatusReply], region: &str) -> bool {
+    let informed = members.iter().filter(|member| member.survey.is_some());
+    let ends = informed.filter_map(|member| Some((member.layout_version, !view_of(member, region)?.owes_refill)));
+    ends.max().is_some_and(|(_, has_ended)| !has_ended)
 }

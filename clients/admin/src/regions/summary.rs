@@ -8,6 +8,8 @@ use std::fmt;
 use bytes::Bytes;
 use driftkv_proto::v1::{RegionProgress, RegionReport, RegionStatus, StatusReply};
 
+use super::refill;
+
 /// A region is behind when a key has been pending for longer, in either direction.
 pub const BEHIND_MS: u64 = 10_000;
 /// A node that has known of a region for less time may not have had its first answer yet.
@@ -147,7 +149,7 @@ pub(super) fn summary(members: &[&StatusReply], name: &str, replicas: u32) -> Op
         is_linked: all().all(|view| view.is_linked),
         sending: Backlog::of(&sending, replicas),
         receiving: (!reported.is_empty()).then(|| Backlog::of(&reported, replicas)),
-        problem: worst.map(|view| view.problem.clone()),
+        problem: worst.map(|view| view.problem.clone()).or_else(|| refill::missed_refill(members, name)),
         silent_ms: all().map(|view| view.silent_ms).min().unwrap_or(0),
         round_trip_ms: all().filter(|view| view.is_reachable).map(|view| view.round_trip_ms).min(),
         level: all().map(|view| view.level).filter(|level| *level > 0).min(),
@@ -155,6 +157,9 @@ pub(super) fn summary(members: &[&StatusReply], name: &str, replicas: u32) -> Op
     };
     if !all().any(|view| view.is_refused) {
         summary.state = state_unless_refused(&summary);
+    }
+    if refill::refilled(members, name).is_err() {
+        summary.state = summary.state.min(State::Filling);
     }
     Some(summary)
 }

@@ -4,9 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use driftkv_proto::v1::{
-    FormerMember, Member, PeerStatus, RegionProgress, RegionReport, RegionStatus, StatusReply, SyncReasons,
-};
+use driftkv_proto::v1::{Member, PeerStatus, RegionProgress, RegionReport, RegionStatus, StatusReply, SyncReasons};
 
 use super::*;
 
@@ -333,15 +331,18 @@ fn a_wait_needs_a_new_answer_and_covers_the_full_sync_that_it_brings() {
 
 #[test]
 fn a_region_with_a_loss_waits_for_its_refill_unless_the_other_is_too_old() {
-    let layout = Layout { former: vec![FormerMember { is_lost: true, ..FormerMember::default() }], ..linked() };
-    let verdict = |losses_known_ms, is_filling| {
-        let members =
-            members(|at, us| (us.losses_known_ms, theirs(us).is_filling) = (losses_known_ms, is_filling && at == 1));
+    let verdict = |losses_known_ms, owes_refill| {
+        let mut members = members(|_, us| (us.losses_known_ms, us.owes_refill) = (losses_known_ms, owes_refill));
+        members.iter_mut().for_each(|member| member.survey = Some(Default::default()));
         let mut arrival = Arrival::new("us");
-        let [.., last] = [0, 1, 2].map(|second| look(&mut arrival, &layout, &members, second));
-        (last, misses_refill(&layout, &members.iter().collect::<Vec<_>>(), "us"))
+        let [.., last] = [0, 1, 2].map(|second| look(&mut arrival, &linked(), &members, second));
+        let summary = summarize(&members.iter().collect::<Vec<_>>(), 3).remove(0);
+        (last, give_up(&members, 8_000), summary.state, summary.problem.is_some())
     };
-    assert_eq!(verdict(Some(0), true), (Err(Obstacle::Refilling { node: "u1".to_owned() }), false));
-    assert_eq!(verdict(Some(0), false), (Ok(()), false));
-    assert_eq!(verdict(None, true), (Ok(()), true));
+    assert_eq!(
+        verdict(Some(0), true),
+        (Err(Obstacle::Refilling), GiveUp::Wait(Obstacle::Refilling), State::Filling, false)
+    );
+    assert_eq!(verdict(Some(0), false), (Ok(()), GiveUp::Drained, State::Current, false));
+    assert_eq!(verdict(None, true), (Ok(()), GiveUp::Unrefilled, State::Current, true));
 }

@@ -36,7 +36,9 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation, rollout: &Rollout
     let declared = to_declare(inputs.cluster, layout, leaving.iter().map(|(region, _)| *region));
     let (may_go, draining): (Vec<_>, Vec<_>) = leaving.iter().partition(|(region, verdict)| match verdict {
         GiveUp::AtOnce | GiveUp::Received => true,
-        GiveUp::Drained => !declared.as_ref().is_some_and(|declared| adds_bucket(declared, layout, &region.name)),
+        GiveUp::Drained | GiveUp::Unrefilled => {
+            !declared.as_ref().is_some_and(|declared| adds_bucket(declared, layout, &region.name))
+        }
         GiveUp::Wait(_) => false,
     });
     let (step, request) = if let Some((region, verdict)) = may_go.first() {
@@ -106,9 +108,13 @@ fn giving_up(region: &Region, verdict: &GiveUp) -> String {
     let why = match verdict {
         GiveUp::AtOnce => return format!("{start}. Nothing is exchanged with it, so what it has not sent is lost."),
         GiveUp::Received => return format!("{start}. Its backlog has drained."),
+        GiveUp::Unrefilled => {
+            return format!("{start}. It may have keys that this region has lost. Export it before you delete it.");
+        }
         GiveUp::Drained => return format!("{start}. Both backlogs have drained."),
         GiveUp::Wait(Obstacle::MemberSilent { node }) => format!("{node} does not report its backlog."),
         GiveUp::Wait(Obstacle::Moving) => "Partitions are moving.".to_owned(),
+        GiveUp::Wait(obstacle @ Obstacle::Refilling) => format!("It waits, because {obstacle}."),
         GiveUp::Wait(Obstacle::Hints { node, .. }) => format!("{node} holds hints, so all members here must run."),
         GiveUp::Wait(obstacle @ (Obstacle::NotLinked { .. } | Obstacle::Linking)) => {
             format!("It waits, because {obstacle}. Declare the bucket in all its regions, or in none. {WAY_OUT}")

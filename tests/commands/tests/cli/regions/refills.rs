@@ -29,7 +29,7 @@ fn a_region_that_accepts_a_loss_in_a_cut_is_refilled_and_both_sides_wait_for_tha
     say(&us, "layout replace t-2 --accept-loss").ended(0).reports(&["switch it off", "strict reads"]);
     let count = || keys.iter().filter_map(|key| get(&us, key)).count();
     assert!(count() < keys.len());
-    say(&eu, "region wait us --timeout 3s").ended(4).reports(&["us is unreachable"]);
+    say(&eu, "region wait us --timeout 3s").ended(0).reports(&["warning", "if it has lost a node since"]);
     say(&us, "region wait eu --timeout 1s").ended(4);
 
     say(&eu, "chaos clear").ended(0);
