@@ -119,6 +119,7 @@ pub enum Bug {
     // A leader does not write a retry that changes nothing, so its first attempt can still run.
     UnchangedRetryIsNotWritten,
     StopForgetsNewcomers, // A stopping node does not tell the members that join meanwhile.
+    StopOutrunsLayout, // A stopping node ends although the answers name a layout that it lacks.
     StopForgetsSuspects, // A stopping node does not tell the members that it suspects.
     ReturnedOwnerIsNotAsked, // A write that has lost one owner does not ask another that was away when it began.
 

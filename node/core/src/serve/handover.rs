@@ -201,7 +201,13 @@ impl Handover {
         let (op, is_stopping) = match note {
             Note::Ask { op, is_stopping } => (op, is_stopping),
             Note::Done { op } => {
-                self.round.iter_mut().filter(|round| round.op == op).for_each(|round| _ = round.awaited.remove(&from));
+                // A newer layout may have a newcomer, who must hear of the stop too. So that layout comes first.
+                let is_ahead =
+                    |round: &Round| shared.is_stopping && version > round.version && !planted(Bug::StopOutrunsLayout);
+                self.round
+                    .iter_mut()
+                    .filter(|round| round.op == op && !is_ahead(round))
+                    .for_each(|round| _ = round.awaited.remove(&from));
                 return self.tick(shared);
             }
         };

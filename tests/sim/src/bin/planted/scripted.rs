@@ -163,6 +163,7 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     ),
     (Bug::MinorityUnnoticed, Invariant::JobsAreTakenOver, "an_owner_reaches_only_a_node_that_is_none"),
     (Bug::TakeoverAsksNobody, Invariant::RepliesAreExact, "a_first_owner_has_recovered_during_an_increment"),
+    (Bug::StopOutrunsLayout, Invariant::RepliesAreExact, "a_first_owner_stops_before_it_has_heard_of_a_newcomer"),
     (Bug::OldHealthReportHolds, Invariant::JobsStay, "an_old_report_of_health_arrives_late"),
     (Bug::HealthBesideOldRelease, Invariant::JobsStay, "a_first_owner_is_full_beside_an_old_release"),
     (Bug::StalledNodeKeepsClients, Invariant::JobsAreTakenOver, "a_stalled_node_sends_its_clients_away"),

@@ -38,6 +38,7 @@ scenes! {
     a_first_owner_stops_during_an_increment: Three,
     a_member_joins_while_a_first_owner_stops: Three,
     a_member_joins_after_a_first_owner_has_announced_its_stop: Three,
+    a_first_owner_stops_before_it_has_heard_of_a_newcomer: Three,
     a_first_owner_stops_while_it_suspects_a_member: Three,
     a_slow_write_outlasts_two_restarts: Three,
     a_silent_cut_hides_the_first_owner_of_an_idle_key: Four,
@@ -341,4 +342,18 @@ fn a_delete_arrives_after_its_retry_found_nothing(stage: &mut Stage) {
     stage.send(0, &delete);
     let is_kept = read(stage, 1).is_some_and(|read| read.value.is_some());
     stage.expect(Invariant::Linearizable, is_kept, "the delete does not run a second time");
+}
+
+/// The newcomer would forward to it until the very end, and not learn the outcome.
+fn a_first_owner_stops_before_it_has_heard_of_a_newcomer(stage: &mut Stage) {
+    let (row, newcomer) = (row(stage), stage.world.add_machine());
+    stage.world.lag(row[0], 100, |message| matches!(message, Message::LayoutGive(_)));
+    stage.world.propose(row[1], Order { newcomers: vec![member(newcomer)], ..Order::default() });
+    stage.wait_until("the layout is chosen", |stage| stage.world.members().contains(&newcomer));
+    stage.wait(20);
+    stage.world.begin_stop(row[0]);
+    stage.wait_until("it has finished", |stage| stage.world.has_finished(row[0]));
+    let has_heard = stage.world.layout_version(row[0]) > Some(1);
+    stage.expect(Invariant::RepliesAreExact, has_heard, "it ends only when it knows the newcomer");
+    stage.world.stop(row[0]);
 }
