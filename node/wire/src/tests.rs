@@ -8,6 +8,7 @@ mod pages;
 
 use bytes::Bytes;
 use driftkv_core::effect::Filter;
+use driftkv_core::effect::{Health, HealthReport};
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
 use driftkv_core::message::{
     BootMark, Envelope, Fetch, FetchReply, Message, PauseReport, Purpose, Refusal, Replicate, Trace,
@@ -207,16 +208,20 @@ fn envelope() -> impl Strategy<Value = Envelope> {
     let message = prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree(), 2 => reap(), 2 => listing(), 1 => healing(), 1 => key().prop_map(Message::Notify), 1 => handover()];
     let trace = proptest::option::of((1..u128::MAX, 1..u64::MAX).prop_map(|(id, span)| Box::new(Trace { id, span })));
     let envelope = (any::<u64>(), any::<(u32, u64)>(), any::<u64>(), trace, 1..u64::MAX, mark(), message);
-    envelope.prop_map(|(layout_version, (boot, nonce), synced, trace, row, stamp, message)| Envelope {
-        stamp,
-        layout_version,
-        boot,
-        nonce,
-        synced: CommitNo(synced),
-        trace,
-        row,
-        message,
-    })
+    let health = (any::<u64>(), proptest::sample::select(&Health::ALL[..]));
+    (envelope, health).prop_map(
+        |((layout_version, (boot, nonce), synced, trace, row, stamp, message), (changes, health))| Envelope {
+            health: HealthReport { changes, health },
+            stamp,
+            layout_version,
+            boot,
+            nonce,
+            synced: CommitNo(synced),
+            trace,
+            row,
+            message,
+        },
+    )
 }
 
 proptest! {

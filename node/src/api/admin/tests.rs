@@ -184,6 +184,7 @@ async fn status_layout_and_digest_come_from_the_engine() {
             layout_version: 0,
             zone: None,
             state: NodeState::Empty,
+            health: Default::default(),
             peers: vec![],
             hints: vec![],
             partitions_owned: 0,
