@@ -279,9 +279,10 @@ impl World {
             settings.full_sync_interval_ms = regions.full_sync_interval_ms;
         }
         if self.tuning.has_default_timers {
-            let Settings { seed, buckets, serves_redis, default_ttl_ms, reap_after_ms, .. } = settings;
+            let Settings { seed, buckets, serves_redis, default_ttl_ms, reap_after_ms, dead_writers_max, .. } =
+                settings;
             let usual = Settings::new(incarnation(node), config);
-            return Settings { seed, buckets, serves_redis, default_ttl_ms, reap_after_ms, ..usual };
+            return Settings { seed, buckets, serves_redis, default_ttl_ms, reap_after_ms, dead_writers_max, ..usual };
         }
         settings
     }

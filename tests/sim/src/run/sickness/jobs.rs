@@ -49,12 +49,12 @@ impl Job {
 
     fn set(self) -> Set {
         match self {
-            Job::PutCoordinator | Job::ReapCoordinator => Set::PlainFour,
+            Job::ReapCoordinator => Set::PlainFour,
             Job::FirstOwner => Set::Four,
             Job::Leader => Set::Led,
             Job::Gateway => Set::Regions(&[(1, 1), (3, 3)]),
             Job::Sender => Set::Regions(&[(3, 3), (1, 1)]),
-            Job::MoveCoordinator | Job::CopySource => Set::PlainFive,
+            Job::PutCoordinator | Job::MoveCoordinator | Job::CopySource => Set::PlainFive,
         }
     }
 }
