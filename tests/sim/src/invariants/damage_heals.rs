@@ -48,16 +48,30 @@ impl Damage {
     /// The record of `node`, which held `state`, is damaged.
     pub fn hit(&mut self, node: usize, key: &Key, state: &State, facts: &Facts) {
         self.counts[0] += 1;
+        let owed = tops(state).filter(|dot| self.has_spare(node, key, *dot, facts)).collect();
+        self.note_hit(node, key, owed);
+    }
+
+    /// `node` starts from a backup in which the records of these keys are damaged. They are no spare copies.
+    pub fn restored(&mut self, node: usize, keys: &[Key]) {
+        keys.iter().for_each(|key| self.note_hit(node, key, Vec::new()));
+    }
+
+    fn note_hit(&mut self, node: usize, key: &Key, owed: Vec<Dot>) {
         if self.hit_nodes(key).next().is_some() {
             self.doubled.insert(key.clone());
         }
-        let owed = tops(state).filter(|dot| self.has_spare(node, key, *dot, facts)).collect();
         self.hits.insert((node, key.clone()), Hit { owed, mark: self.asked.keys().max().copied().unwrap_or_default() });
     }
 
     /// The nodes whose record of `key` is damaged, or would be again after a crash.
     pub fn hit_nodes(&self, key: &Key) -> impl Iterator<Item = usize> {
         self.hits.keys().filter(move |(_, of)| of == key).map(|(node, _)| *node)
+    }
+
+    /// The keys whose records are damaged on the synced disk of `node`.
+    pub fn hit_keys(&self, node: usize) -> Vec<Key> {
+        self.hits.keys().filter(|(of, _)| *of == node).map(|(_, key)| key.clone()).collect()
     }
 
     /// Whether a disk may be lost now without breaking a promise.

@@ -2,6 +2,7 @@
 //! Not here: when that happens (`run/backup.rs`).
 
 use driftkv_core::effect::{AdminRequest, Input};
+use driftkv_core::id::Key;
 use driftkv_core::layout::{Layout, Restored};
 use driftkv_core::store::Space;
 
@@ -21,6 +22,7 @@ pub struct Snapshot {
     pub layout: Layout,
     disk: Disk,
     boot: u32,
+    damaged: Vec<Key>,
 }
 
 impl World {
@@ -41,11 +43,12 @@ impl World {
         disk.crash(0);
         let layout = disk.durable(Space::Meta, b"layout").expect("only disks with a layout are copied");
         self.trace.note(self.now, || format!("the disk of n{of} is copied for a backup"));
-        Snapshot { of, layout: Layout::decode(layout.clone()).expect("a node stores whole layouts"), disk, boot }
+        let layout = Layout::decode(layout.clone()).expect("a node stores whole layouts");
+        Snapshot { of, layout, disk, boot, damaged: self.judge_of(of).damage.hit_keys(of) }
     }
 
     /// Starts one more node of a cluster on a snapshot. It waits for the restore.
-    pub fn start_from(&mut self, cluster: usize, Snapshot { of, layout, disk, boot }: Snapshot) -> Restored {
+    pub fn start_from(&mut self, cluster: usize, Snapshot { of, layout, disk, boot, damaged }: Snapshot) -> Restored {
         let node = self.count();
         let contents = [Space::Meta, Space::Data, Space::Hints].into_iter().flat_map(|space| {
             let pairs = disk.written(space).clone();
@@ -58,6 +61,7 @@ impl World {
             })
         });
         self.clusters[cluster].judge.copied(node, &contents.collect::<Vec<_>>());
+        self.clusters[cluster].judge.damage.restored(node, &damaged);
         let marks = [MARK, b"restore_floor"].map(|place| read_mark(disk.durable(Space::Meta, place)?));
         let [mark, restore_floor] = marks.map(Option::unwrap_or_default);
         let hold = disk.durable(Space::Meta, b"hold").map_or(0, |_| HOLD);
