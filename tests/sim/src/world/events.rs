@@ -165,11 +165,15 @@ impl World {
 
     /// Lets the disk sync all commits so far, unless it stalls.
     pub(super) fn begin_sync(&mut self, node: usize) {
-        let (machine, delay) = (&self.machines[node], self.rng.random_range(1..self.tuning.sync_ms));
+        let (machine, delay) = (&mut self.machines[node], self.rng.random_range(1..self.tuning.sync_ms));
         if !machine.is_stalled {
-            // A commit first waits for the slow sync that is running.
-            let slow_ms = self.now.0.checked_rem(machine.sync_delay_ms).map_or(0, |ms| 2 * machine.sync_delay_ms - ms);
-            self.after(delay + slow_ms, Due::Synced { node, boot: machine.boot, commit: machine.disk.last_commit() });
+            // If a slow sync is running, all commits that arrive meanwhile share the next one.
+            if self.now.until(machine.syncs_end_at) <= machine.sync_delay_ms {
+                machine.syncs_end_at = machine.syncs_end_at.max(self.now).plus(machine.sync_delay_ms);
+            }
+            let slow_ms = self.now.until(machine.syncs_end_at);
+            let synced = Due::Synced { node, boot: machine.boot, commit: machine.disk.last_commit() };
+            self.after(delay + slow_ms, synced);
         }
     }
 

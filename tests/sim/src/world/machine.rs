@@ -77,6 +77,8 @@ pub struct Machine {
     pub bucket: Bucket,
     /// How much longer each sync takes than usual.
     pub sync_delay_ms: u64,
+    /// When the slow syncs that are running or waiting will have ended.
+    pub syncs_end_at: Time,
     /// Whether no sync ends.
     pub is_stalled: bool,
     /// Whether the node has said that it may be switched off, or that it must never serve again.
