@@ -35,7 +35,8 @@ fn the_example_is_the_default_but_for_what_it_says() {
     expected.replicas = 5;
     expected.allow_faults = true;
     let allow = ["Counters", "Conditions", "Scripts", "ManyKeys"];
-    let redis = serde_json::json!({"databases": [{"number": 0, "bucket": "redis", "allow": allow}]});
+    let redis =
+        serde_json::json!({"databases": [{"number": 0, "bucket": "redis", "allow": allow}], "errorCodes": true});
     expected.redis = serde_json::from_value(redis).unwrap();
     assert_eq!(example.spec, expected);
     assert_eq!(example.metadata.name, "demo");
