@@ -88,7 +88,7 @@ fn written(schema: &Value, path: &[String], value: &str) -> String {
         "number" => "number: 0, ".to_owned(),
         "address" => "address: 'c:1', ".to_owned(),
         "allow" => "allow: [], ".to_owned(),
-        "databases" => "databases: [{number: 0, bucket: a}], ".to_owned(),
+        "databases" => "databases: [{number: 0, bucket: a, allow: []}], ".to_owned(),
         "schedule" => "schedule: '@daily', ".to_owned(),
         text => format!("{text}: a, "),
     });
