@@ -202,6 +202,7 @@ pub enum Bug {
     StalledSourceAsked, // A joiner spends its questions on a stalled source.
     SickSenderStays, // The first reader that answers sends its partition to other regions.
     SickGatewayKept, // A sender stays with a gateway that calls itself sick.
+    RecoveringGatewayKept, // A sender stays with a gateway that was sick a moment ago, although others work.
     RefusingGatewayKept, // A sender stays with a gateway that takes no states.
     SilentGatewayAwaited, // A new stream to a silent gateway gets the whole timeout.
     RedialsForEver, // A sender never stops looking for a better gateway.

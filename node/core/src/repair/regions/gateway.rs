@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::{Post, levels};
+use super::{Post, levels, redial};
 use crate::base::id::{Incarnation, Key, RegionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::Store;
@@ -42,8 +42,7 @@ pub(super) struct Asker {
 impl Asker {
     pub(super) fn answer(self, shared: &mut Shared, release: Release, answer: RegionAnswer) {
         let token = FencingToken { process: process(shared), mark: shared.outbox.mark };
-        // A minority may have its quorums, but it lacks the owners of some keys, and the others would see nothing.
-        let is_sick = !shared.health().can_serve() || shared.count_present() < shared.majority_of_members();
+        let is_sick = redial::is_poor_gateway(shared);
         shared.tell_driver(
             release,
             RegionEffect::Reply { token: self.token, reply: RegionReply { op: self.op, token, is_sick, answer } },

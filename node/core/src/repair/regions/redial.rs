@@ -6,7 +6,7 @@
 
 use crate::base::planted::{Bug, planted};
 use crate::shared::Shared;
-use crate::shared::effect::RegionEffect;
+use crate::shared::effect::{Health, RegionEffect};
 use crate::shared::outbox::Release;
 
 /// So many attempts may follow each other at once. After that, there is one in each timeout.
@@ -14,6 +14,16 @@ const BURST: u64 = 12;
 /// A new stream has so many round trips for its first answer. A further part of an interval is for resolving
 /// the name, and grows with each attempt.
 const ROUND_TRIPS: u64 = 6;
+
+/// Whether this node advises the senders of other regions to look for another gateway.
+pub(super) fn is_poor_gateway(shared: &Shared) -> bool {
+    // A minority may have its quorums, but it lacks the owners of some keys, and the others would see nothing.
+    let is_sick = !shared.health().can_serve() || shared.count_present() < shared.majority_of_members();
+    // A node that is sick again and again would otherwise keep the senders that reach it between two episodes.
+    let is_recovering = shared.health_of(shared.me()) == Health::Recovering && !planted(Bug::RecoveringGatewayKept);
+    let works = |member| shared.is_present(member) && shared.health_of(member) == Health::Working;
+    is_sick || (is_recovering && shared.other_members().into_iter().any(works))
+}
 
 /// Closes the stream to a region. The next one may reach another gateway, which has tokens of its own.
 pub(super) fn hang_up(shared: &mut Shared, name: &str) {

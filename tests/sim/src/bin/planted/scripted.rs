@@ -169,6 +169,7 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     (Bug::StalledNodeKeepsClients, Invariant::JobsAreTakenOver, "a_stalled_node_sends_its_clients_away"),
     (Bug::StalledSourceAsked, Invariant::JobsAreTakenOver, "a_joiner_leaves_a_stalled_source_alone"),
     (Bug::SickGatewayKept, Invariant::JobsAreTakenOver, "a_cut_off_gateway_is_replaced_before_any_write"),
+    (Bug::RecoveringGatewayKept, Invariant::JobsAreTakenOver, "a_gateway_that_stood_still_is_replaced"),
     (Bug::RefusingGatewayKept, Invariant::JobsAreTakenOver, "a_gateway_does_not_know_that_it_is_sick"),
     (Bug::RedialsForEver, Invariant::JobsStay, "all_gateways_are_cut_off"),
 ];

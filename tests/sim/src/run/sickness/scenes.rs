@@ -27,6 +27,7 @@ scenes! {
     all_disks_stall_together: Three,
     a_joiner_leaves_a_stalled_source_alone: PlainFive,
     a_cut_off_gateway_is_replaced_before_any_write: Regions((1, 1), (3, 3)),
+    a_gateway_that_stood_still_is_replaced: Regions((1, 1), (3, 3)),
     a_gateway_does_not_know_that_it_is_sick: Regions((1, 1), (3, 3)),
     all_gateways_are_cut_off: Regions((1, 1), (3, 3)),
 }
@@ -248,6 +249,15 @@ fn expect_another_gateway(stage: &mut Stage, sicken: impl FnOnce(&mut Stage, usi
 
 fn a_cut_off_gateway_is_replaced_before_any_write(stage: &mut Stage) {
     expect_another_gateway(stage, |stage, gateway| stage.world.isolate(gateway, Cut::Broken));
+}
+
+/// The pause is long enough for the gateway to notice it, and ends before any call times out.
+fn a_gateway_that_stood_still_is_replaced(stage: &mut Stage) {
+    expect_another_gateway(stage, |stage, gateway| {
+        stage.world.pause(gateway);
+        stage.wait(725);
+        stage.world.resume(gateway);
+    });
 }
 
 /// Beside an old release, a full node passes no state on.
