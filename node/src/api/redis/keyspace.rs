@@ -72,7 +72,8 @@ impl Store<'_> {
         while let Some(listed) = walk.step().await? {
             let before = keys.len();
             keys.extend(listed.iter().filter(|(key, _)| pattern.matches(key.key())).map(|(key, _)| name(key)));
-            self.count_replies(keys.iter().skip(before).map(Frame::size).sum())?;
+            self.count_replies(keys.iter().skip(before).map(Frame::size).sum())
+                .map_err(|fault| fault.with_advice(&format!("Use SCAN. {SPRING_ADVICE}")))?;
             if keys.len() > KEYS_MAX {
                 return Err(Frame::error(format_args!(
                     "more than {KEYS_MAX} keys are beyond the limit of driftkv; use SCAN. {SPRING_ADVICE}"

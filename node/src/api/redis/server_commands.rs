@@ -269,7 +269,10 @@ impl Session {
     /// fail instead of reaching the keys of another database.
     fn select(&mut self, number: &[u8]) -> Result<Frame, Frame> {
         let number = integer(number).and_then(|number| u32::try_from(number).ok());
-        self.database = number.ok_or_else(|| Frame::error("DB index is out of range"))?;
+        // Valkey refuses such a number too, so its error must not get the code of a limit.
+        let refusal =
+            || if self.api.has_error_codes { Frame::error("DB index is out of range") } else { self.no_database() };
+        self.database = number.ok_or_else(refusal)?;
         self.selected().map(|_| Frame::OK)
     }
 

@@ -242,7 +242,7 @@ impl Session {
         self.api.databases.get(self.database).ok_or_else(|| self.no_database())
     }
 
-    fn no_database(&self) -> Frame {
+    pub(super) fn no_database(&self) -> Frame {
         let numbers: Vec<String> = self.api.databases.iter().map(|database| database.number.to_string()).collect();
         Frame::error(format_args!("DB index is out of range; spec.redis.databases declares {}", numbers.join(", ")))
     }

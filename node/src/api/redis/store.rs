@@ -258,6 +258,13 @@ impl From<Failure> for Attempt {
 }
 
 impl Fault {
+    pub(super) fn with_advice(mut self, advice: &str) -> Fault {
+        if let Fault::Failed { why, .. } = &mut self {
+            *why = format!("{why}. {advice}");
+        }
+        self
+    }
+
     pub(super) fn too_many_steps() -> Fault {
         let why = format!(
             "a key takes at most {STEPS_MAX} commands and {SCRIPTS_MAX} scripts at once, which is a limit of driftkv"

@@ -98,6 +98,10 @@ async fn first_owner(sickness: Sickness) {
         cluster.client_of(node).put(BUCKET, "k", "v", overwriting()).await.unwrap();
     }
     sickness.is_reported(&cluster).await;
+    if sickness == Sickness::Stalled {
+        let reply = connect(&cluster, 0).await.call(&["SET", "k", "v"]).await.to_string();
+        assert!(reply.starts_with("ERR not applied") && reply.contains("stalled"), "{reply}");
+    }
 }
 
 async fn leader(sickness: Sickness) {

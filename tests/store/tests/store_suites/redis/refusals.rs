@@ -34,7 +34,11 @@ async fn commands_for_an_undeclared_database_do_not_reach_another() {
     expect(&mut connection, &[("SET k v", "OK")]).await;
     let lines = ["SELECT 2", "GET k", "DEL k", "SCAN 0", "RENAME k l", "EVAL return(1) 1 k", "FLUSHDB", "FLUSHALL"];
     expect(&mut connection, &lines.map(|line| (line, "ERR DB index is out of range*"))).await;
-    expect(&mut connection, &[("PING", "PONG"), ("SELECT 0", "OK"), ("SELECT -1", "ERR*"), ("GET k", "v")]).await;
+    expect(
+        &mut connection,
+        &[("PING", "PONG"), ("SELECT 0", "OK"), ("SELECT -1", "ERR DB index is out of range; spec*"), ("GET k", "v")],
+    )
+    .await;
     expect(&mut connection, &[("SELECT 300", "ERR*"), ("FLUSHDB", "ERR*"), ("SELECT 0", "OK"), ("GET k", "v")]).await;
 }
 
