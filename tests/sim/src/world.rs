@@ -61,6 +61,8 @@ pub const DEAD_WRITERS_MAX: usize = 2;
 pub const WRITERS_MAX: usize = 256;
 /// How long a node that was sick waits for its jobs, unless it has the default timers.
 pub const RECOVERY_MS: u64 = 1_000;
+/// How many bytes of each disk are kept for deletes.
+pub const RESERVE: u64 = 1_000;
 /// The token of the bootstraps, which must succeed.
 const BOOTSTRAP: u64 = 0;
 
@@ -248,6 +250,7 @@ impl World {
         // Some requests live long enough to wait for the next leader.
         let is_patient = config.mode != Mode::Leaderless && self.seed.is_multiple_of(2);
         settings.timeout_ms = if is_patient { 3_000 } else { 600 };
+        settings.interpreter = Some(|script, _, call| Ok(call(script.arguments.clone())));
         (settings.stall_ms, settings.recovery_ms) = (720, RECOVERY_MS);
         settings.hint_interval_ms = 200;
         settings.probe_interval_ms = 60;

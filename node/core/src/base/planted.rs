@@ -196,6 +196,10 @@ pub enum Bug {
     FullLeaderStays, // A full leader goes on leading.
     RumourTakesJobs, // A node loses its jobs as soon as gossip calls it dead.
     OnlyOneSyncCounts, // A disk is stalled only if a single sync takes too long.
+    StallEndsWithEachSync, // A disk that is too slow counts as well again whenever a sync has ended.
+    StalledLeaderHeard, // A stalled leader answers heartbeats at the beginning of each sync.
+    FullDiskRefusesAllScripts, // A full disk refuses a script that would only delete.
+    FullDiskTakesAllScripts, // A script may add a value to the space that is kept for deletes.
     MinorityUnnoticed, // A node that reaches one other counts as working.
     SlowLeaderReplaced, // A leader with a slow disk answers heartbeats only after its syncs.
     SickCoordinatorStays, // The first member that answers coordinates the moves.

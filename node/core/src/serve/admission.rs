@@ -150,6 +150,7 @@ impl DiskAdmission {
     /// Judges a client's put by its request. A script may only read or delete, so it is judged when it has run.
     pub(crate) fn check_put(&mut self, shared: &mut Shared, put: &Put) -> Result<(), Failure> {
         self.check_value(shared, put).or_else(|failure| match &put.write {
+            _ if planted(Bug::FullDiskRefusesAllScripts) => Err(failure),
             Write::Transaction(it) if it.decode().is_ok_and(|it| it.grows_only_by_scripts()) => Ok(()),
             _ => Err(failure),
         })

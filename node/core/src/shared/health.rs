@@ -196,10 +196,13 @@ impl Shared {
     }
 
     /// Under load, a write waits for two syncs. Those may take only a third longer than one, or it would time out.
+    /// A stall lasts until a sync has been quick enough for that, or until nothing waits for the disk.
     fn is_disk_stalled(&self) -> bool {
         let (wait_ms, stall_ms) = (self.sync_wait_ms(), self.settings.stall_ms);
         let last_ms = self.running_sync().filter(|_| !planted(Bug::OnlyOneSyncCounts)).map_or(0, |sync| sync.last_ms);
-        wait_ms >= stall_ms || last_ms + wait_ms >= stall_ms / 3 * 4
+        let was_stalled = self.health() == Health::Stalled && !planted(Bug::StallEndsWithEachSync);
+        let expected_ms = if was_stalled { wait_ms.max(last_ms) } else { wait_ms };
+        wait_ms >= stall_ms || last_ms + expected_ms >= stall_ms / 3 * 4
     }
 
     /// Counts the peers. That costs too much for every batch, so ticks do it.

@@ -101,7 +101,8 @@ impl RedisKeys {
             Request::Get(get) => (get.key.clone(), None),
             Request::Put(put) => {
                 let transaction = Transaction::decode(put.write.bytes().cloned().unwrap_or_default());
-                self.sent.insert(put.request, transaction.expect("clients send whole transactions").steps);
+                let steps = transaction.expect("clients send whole transactions").steps;
+                self.sent.insert(put.request, steps.into_iter().map(model::without_script).collect());
                 (put.key.clone(), Some(put.request))
             }
         };

@@ -99,7 +99,7 @@ impl World {
     /// 1,000. A restart forgets this.
     pub fn leave_space(&mut self, node: usize, free: u64) {
         if let Some(running) = &mut self.machines[node].node {
-            running.look_at_disk(free, 1_000);
+            running.look_at_disk(free, super::RESERVE);
             self.trace.note(self.now, || format!("{free} bytes are free on the disk of n{node}"));
             self.set_timer(node);
         }

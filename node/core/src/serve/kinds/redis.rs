@@ -121,7 +121,8 @@ fn run(
     let Ran { replies, state, has_grown, adds_items } = transaction.write(before, author, context)?;
     let grown = state.as_ref().filter(|_| has_grown);
     let growth = grown.and_then(|after| replica.quotas.measure(put, || Growth::of_items(before, after)));
-    let space = if adds_items && transaction.grows_only_by_scripts() { SpaceFor::Value } else { SpaceFor::Write };
+    let is_unchecked = transaction.grows_only_by_scripts() && !planted(Bug::FullDiskTakesAllScripts);
+    let space = if adds_items && is_unchecked { SpaceFor::Value } else { SpaceFor::Write };
     let cost = Cost { growth, space: state.is_some().then_some(space) };
     Ok(Computed { change: state, cost, reply: Some(reply(Outcome::Ran(replies))) })
 }

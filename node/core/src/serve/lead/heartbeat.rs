@@ -19,6 +19,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::placement::layout::Leader;
 use crate::shared::Shared;
+use crate::shared::effect::Health;
 use crate::shared::message::{LeadTell, Message};
 use crate::shared::outbox::Release;
 
@@ -189,7 +190,9 @@ impl Lead {
         let books =
             (leader.incarnation == shared.me()).then(|| (self.books_of(shared, from), self.lag_of(shared, from)));
         // Under load, the answer below waits for two syncs. A leader whose disk is only slow must be heard sooner.
-        if books.is_some() && SLOW_SYNC_MS.contains(&shared.sync_wait_ms()) && !planted(Bug::SlowLeaderReplaced) {
+        let is_stalled = shared.health() == Health::Stalled && !planted(Bug::StalledLeaderHeard);
+        let is_only_slow = SLOW_SYNC_MS.contains(&shared.sync_wait_ms()) && !is_stalled;
+        if books.is_some() && is_only_slow && !planted(Bug::SlowLeaderReplaced) {
             let sign = LeadTell { at, hears_leader: true, books: None, same: Vec::new() };
             shared.outbox.send(Release::Now, from, Message::LeadTell(sign));
         }

@@ -5,16 +5,30 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use driftkv_core::map::Content;
-use driftkv_core::redis::{Command, Frame, Step, Transaction, Type, Value};
+use driftkv_core::redis::{Command, Frame, Script, Step, Transaction, Type, Value};
 
 /// The transaction with these commands, which leave out their key. Example: `INCRBY 4; PEXPIRE 90 NX`.
 pub fn transaction(text: &str) -> Transaction {
     let step = |text: &str| {
-        let mut words = text.split_whitespace().map(|word| Bytes::from(word.to_owned()));
-        let command = words.next().and_then(|name| Command::find(&name)).expect("a known command");
-        Step::Command(command, words.collect())
+        let words = text.split_whitespace().map(|word| Bytes::from(word.to_owned()));
+        match text.starts_with("EVAL") {
+            true => Step::Script(Script { text: Bytes::new(), key_count: 1, arguments: words.skip(1).collect() }),
+            false => command(words),
+        }
     };
     Transaction { steps: text.split(';').map(step).collect(), watched: None }
+}
+
+fn command(mut words: impl Iterator<Item = Bytes>) -> Step {
+    let command = words.next().and_then(|name| Command::find(&name)).expect("a known command");
+    Step::Command(command, words.collect())
+}
+
+/// A simulated script calls the one command in its arguments, as in `EVAL SET key v`. This returns that command.
+pub fn without_script(step: Step) -> Step {
+    let Step::Script(Script { mut arguments, .. }) = step else { return step };
+    arguments.remove(1);
+    command(arguments.into_iter())
 }
 
 /// The number that these bytes spell, if any.

@@ -27,8 +27,8 @@ use busy::{
     a_pause_meets_updates_on_slow_links, a_reader_is_downgraded_after_its_grant, only_retries_count_between_rollouts,
 };
 use damage::{
-    a_damaged_remove_meets_a_stale_owner, a_move_meets_a_damaged_record, a_stand_in_is_asked_for_a_damaged_owner,
-    a_writer_counts_on_after_a_merge,
+    a_backup_with_a_damaged_record_is_restored, a_damaged_remove_meets_a_stale_owner, a_move_meets_a_damaged_record,
+    a_stand_in_is_asked_for_a_damaged_owner, a_writer_counts_on_after_a_merge,
 };
 use limits::{
     a_merged_map_is_imported, a_retry_follows_many_old_provisionals, copies_of_different_ages_are_restored,
@@ -63,6 +63,7 @@ scenes! {
     a_reader_misses_the_end_of_a_baseline: Three,
     a_stand_in_is_asked_for_a_damaged_owner: Four,
     a_damaged_remove_meets_a_stale_owner: Three,
+    a_backup_with_a_damaged_record_is_restored: Three,
     a_writer_counts_on_after_a_merge: Three,
     a_move_meets_a_damaged_record: Three,
     a_first_attempt_follows_a_cut_and_restarts: Hintless,

@@ -6,12 +6,12 @@ use driftkv_core::layout::{Order, Slot};
 use driftkv_core::message::{Message, Move};
 use driftkv_core::redis::{Frame, Outcome};
 
-use crate::invariants::Invariant::{JobsAreTakenOver, JobsStay, RepliesAreExact};
+use crate::invariants::Invariant::{JobsAreTakenOver, JobsStay, RefusalsAreTrue, RepliesAreExact};
 use crate::invariants::redis::model::transaction;
 use crate::run::scenes::scenes;
 use crate::run::stage::Stage;
 use crate::world::network::Cut;
-use crate::world::{RECOVERY_MS, index, member};
+use crate::world::{RECOVERY_MS, RESERVE, index, member};
 
 scenes! {
     a_first_owner_fills_up_during_an_increment: Three,
@@ -23,6 +23,8 @@ scenes! {
     a_first_owner_is_full_beside_an_old_release: Three,
     a_node_with_a_full_index_passes_new_keys_on: Three,
     a_full_node_refuses_what_too_few_others_can_take: Three,
+    full_disks_take_a_script_that_only_deletes: Three,
+    a_disk_stays_too_slow: PlainFive,
     a_stalled_node_sends_its_clients_away: Three,
     all_disks_stall_together: Three,
     a_joiner_leaves_a_stalled_source_alone: PlainFive,
@@ -189,6 +191,32 @@ fn a_full_node_refuses_what_too_few_others_can_take(stage: &mut Stage) {
     let outcome = run(stage, 0, "SET v");
     let is_refused = matches!(outcome, Some(Err(Failure::DiskFull { .. })));
     stage.expect(JobsAreTakenOver, is_refused, &format!("the write is refused for certain: {outcome:?}"));
+}
+
+fn full_disks_take_a_script_that_only_deletes(stage: &mut Stage) {
+    run(stage, 0, "SET v");
+    (0..3).for_each(|node| stage.world.leave_space(node, RESERVE / 4 * 3));
+    stage.wait(300);
+    let key = String::from_utf8_lossy(stage.map.key()).into_owned();
+    let outcomes = [format!("EVAL SET {key} w"), format!("EVAL DEL {key}")].map(|script| run(stage, 0, &script));
+    let is_by_effect = matches!(outcomes, [Some(Err(Failure::DiskFull { .. })), Some(Ok(_))]);
+    stage.expect(RefusalsAreTrue, is_by_effect, &format!("only the script that writes is refused: {outcomes:?}"));
+}
+
+fn a_disk_stays_too_slow(stage: &mut Stage) {
+    let (slow, other) = (row(stage)[0], row(stage)[1]);
+    stage.world.slow_disk(slow, 800);
+    let mut healths = Vec::new();
+    for _ in 0..60 {
+        let put = stage.put();
+        stage.send(other, &put);
+        stage.wait(50);
+        healths.push(stage.world.health(slow));
+    }
+    healths.dedup();
+    stage.expect(JobsStay, healths == [Health::Working, Health::Stalled], &format!("it stays stalled: {healths:?}"));
+    stage.world.recover();
+    stage.wait_until("it is well again", |stage| !stage.world.health(slow).is_sick());
 }
 
 /// Stalls these disks during a write, and waits until their nodes know it.

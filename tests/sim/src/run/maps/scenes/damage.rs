@@ -35,6 +35,26 @@ pub(super) fn a_damaged_remove_meets_a_stale_owner(stage: &mut Stage) {
     stage.expect(Invariant::DamageHeals, stage.world.is_damaged(0, &stage.map), "one stale owner heals nothing");
 }
 
+/// The oracle must know of that damage, or random runs would go on to destroy the last whole copy.
+pub(super) fn a_backup_with_a_damaged_record_is_restored(stage: &mut Stage) {
+    stage.change(0, Wish::Add);
+    (0..3).for_each(|node| stage.world.set_hold(node, true));
+    stage.wait(1_000);
+    damage(stage, 0);
+    let (copies, counted) = ([0, 1, 2].map(|node| stage.world.take_snapshot(node)), stage.contents(1));
+    let layout = copies[1].layout.clone();
+    (0..3).for_each(|node| stage.world.destroy(node));
+    let nodes = Vec::from(copies.map(|copy| stage.world.start_from(0, copy)));
+    let is_known = stage.world.judge().damage.hit_keys(3) == [stage.map.clone()];
+    stage.expect(Invariant::DamageHeals, is_known, "the copy of the damaged record counts as damaged");
+    let version = layout.restored(&nodes, false).expect("the backup is whole").version;
+    let promises = stage.world.judge().promises();
+    stage.world.judge_mut().restores(version, promises);
+    stage.world.restore(4, nodes, false);
+    stage.wait_until("it heals", |stage| !stage.world.is_damaged(3, &stage.map));
+    stage.expect(Invariant::DamageHeals, stage.contents(3) == counted, "the count is as before");
+}
+
 /// Only a hint has the second increment when the merge takes it from its writer.
 pub(super) fn a_writer_counts_on_after_a_merge(stage: &mut Stage) {
     stage.change(0, Wish::Add);
