@@ -1,7 +1,7 @@
 //! Damage costs a node one record for a while, and no more.
 //! - What replaces a damaged record knows every event of it that another slot had at the time of the damage.
 //! - A reader grants no key whose record is damaged.
-//! - A key is reported as lost only if a second copy was damaged or its disk was lost.
+//! - A key is reported as lost only if it has no second copy, or if that was damaged or its disk was lost.
 //! - All damage is gone once the faults have ended and the lost keys are given up (`run/converge.rs`).
 //!
 //! Source: docs/design.md, Damage.
@@ -147,7 +147,9 @@ impl Damage {
     /// What is wrong if a node reports the key at this position as lost, if anything.
     pub fn lost(&self, node: usize, position: u64, facts: &Facts) -> Option<String> {
         let is_doubled = self.doubled.iter().any(|key| (key.position() >> 64) as u64 == position);
-        (!is_doubled && facts.lost.is_none()).then(|| format!("n{node} reports {position:x} as lost for no reason"))
+        let has_second_copy = facts.layout.rows().all(|(_, row)| row.len() > 1);
+        (has_second_copy && !is_doubled && facts.lost.is_none())
+            .then(|| format!("n{node} reports {position:x} as lost for no reason"))
     }
 }
 

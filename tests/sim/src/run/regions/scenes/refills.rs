@@ -107,7 +107,10 @@ fn a_damaged_key_is_given_up_in_a_cut(stage: &mut Stage) {
     assert!(stage.world.damage_record(0, &plain(), Flaw::Value), "the record is on the disk");
     stage.world.disk(0).scrub();
     stage.wait_until("the key is lost", |stage| stage.world.status(0).keys_lost == 1);
-    stage.world.operate(0, AdminRequest::GiveUp(vec![(plain().position() >> 64) as u64]));
+    let (position, judge) = ((plain().position() >> 64) as u64, stage.world.judge_of(0));
+    let is_excused = judge.damage.lost(0, position, &judge.facts).is_none();
+    stage.expect(Invariant::DamageHeals, is_excused, "a key with one copy may be reported as lost");
+    stage.world.operate(0, AdminRequest::GiveUp(vec![position]));
     stage.wait_until("it is given up", |stage| !stage.world.is_damaged(0, &plain()));
     restart_all_and_end_the_cut(stage);
     stage.wait_until("the key comes back", is_back);
