@@ -214,8 +214,8 @@ async fn pass(
     };
     let mut outcome = phases.time("apply", acts).await;
     let tokens = &ready.speaker.tokens;
-    let do_all_answer = observed.nodes.len() == inputs.replicas() as usize;
-    if tokens.are_several() && do_all_answer && !ready.speaker.needed_older() && !inputs.is_paused() {
+    let is_node_awaited = ready.speaker.needed_older() || token::awaits_answer(&observed);
+    if tokens.are_several() && !is_node_awaited && !inputs.is_paused() {
         outcome = outcome.and(token::retire(client, cluster, tokens).await);
     }
     match outcome {

@@ -306,7 +306,7 @@ impl Step<'_> {
     async fn securing(&self, credentials: &ClusterCredentials, admin: Option<&Secret>) -> Option<Securing> {
         let seen = self.seen.as_ref()?;
         let mut securing = decision::securing(credentials, seen);
-        if let Some(exposed) = admin.and_then(token::dropped_after_securing).filter(|_| securing.is_confirmed) {
+        if let Some(exposed) = admin.and_then(token::revoked).filter(|_| securing.is_confirmed) {
             let ips = seen.running().filter_map(|pod| pod.ip.as_ref());
             let addresses: Vec<String> = ips.map(|ip| at(ip, ADMIN_PORT)).collect();
             let answers = join_all(addresses.iter().map(|address| self.nodes.refuses(address, exposed))).await;

@@ -1,8 +1,8 @@
 //! Keeps the admin token of a cluster in the Secret `CLUSTER-admin`. Its key `token` is what
 //! callers send. Its key `accepted` lists what nodes accept, one token a line.
 //! A rotation starts when the annotation `driftkv.io/rotate` gets a new value. The new token is
-//! added to `accepted`. When every node accepts it, it becomes `token`, and the old one is removed.
-//! So nobody is locked out, and no node restarts.
+//! added to `accepted`. When every node that answers accepts it, it becomes `token`, and the old one
+//! is removed. So nobody is locked out, no node restarts, and a sick pod delays no revocation.
 //! Invariants: a Secret that is as it should be is not written. A Secret that is not ours is not
 //! touched. No token appears in logs or messages.
 //! Not here: what a secured cluster adds (`token/securing.rs`), and how nodes check tokens
@@ -10,12 +10,14 @@
 
 use std::fmt;
 
+use driftkv_proto::v1::Health;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Client, Resource, ResourceExt};
 
 use super::error::Error;
 use super::names::{ANNOTATION_ROTATE, ANNOTATION_ROTATED, Names, hex};
+use super::observe::Observed;
 use super::security::secrets::{self, Secrets, Write};
 use crate::crd::KVCluster;
 
@@ -23,7 +25,7 @@ mod securing;
 #[cfg(test)]
 mod tests;
 
-pub use securing::{Securing, dropped_after_securing, follow, is_rotated, trust};
+pub use securing::{Securing, follow, is_rotated, revoked, trust};
 
 const TOKEN: &str = "token";
 /// The key that nodes see as a file.
@@ -98,17 +100,27 @@ pub async fn ensure(client: &Client, cluster: &KVCluster, may_write: bool) -> Re
     Ok(written)
 }
 
+/// Whether a node that may lack the newest token is silent only for the moment. A rotation waits for such a node.
+///
+/// A pod on a dead machine counts as running for ever, but it turns unready. A stalled node has checked the token.
+pub(super) fn awaits_answer(observed: &Observed) -> bool {
+    let is_stalled = |ordinal| observed.silent.get(ordinal).is_some_and(|why| why.contains(Health::STALLED_ERROR));
+    let mut silent = observed.pods.values().filter(|pod| !observed.nodes.contains_key(&pod.ordinal));
+    silent.any(|pod| pod.is_running && !pod.is_late && !is_stalled(&pod.ordinal))
+}
+
 /// Removes all tokens but the newest, unless the Secret has changed.
 pub async fn retire(client: &Client, cluster: &KVCluster, known: &Tokens) -> Result<(), Error> {
     let names = Names::new(cluster);
     let (secrets, name) = (Secrets::of(client, cluster), names.admin_secret());
     let Some(mut secret) = secrets.get(&name).await? else { return Ok(()) };
-    let Some(newest) = known.0.first().filter(|_| tokens(&secret) == *known) else { return Ok(()) };
+    let Some([newest, old]) = known.0.first_chunk().filter(|_| tokens(&secret) == *known) else { return Ok(()) };
     fill(&mut secret, &Tokens(vec![newest.clone()]));
+    securing::await_refusal(&mut secret, old);
     if secrets.replace(&secret).await?.is_none() {
         return Ok(());
     }
-    tracing::info!(cluster = %names.cluster, namespace = %names.namespace, secret = %name, "every node takes the new admin token; older ones are dropped");
+    tracing::info!(cluster = %names.cluster, namespace = %names.namespace, secret = %name, "the nodes take the new admin token; older ones are dropped");
     Ok(())
 }
 

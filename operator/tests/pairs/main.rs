@@ -7,6 +7,7 @@
 //!
 //! Reading order:
 //! - `operations` are what people do, and `run` plays two of them until the cluster has converged.
+//! - `scenes` are single stories that no pair tells.
 //! - `rules` says what must hold on the way and in the end.
 //! - `world` is the state of the model, and `api` its API server.
 //! - `workloads` and `storage` play the controllers and the storage driver.
@@ -22,6 +23,7 @@ mod nodes;
 mod operations;
 mod rules;
 mod run;
+mod scenes;
 mod storage;
 mod workloads;
 mod world;

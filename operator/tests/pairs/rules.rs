@@ -123,7 +123,9 @@ impl World {
         let has_folder =
             |pod: &String| self.nodes.disk(pod).is_secured && self.nodes.processes[pod].mount.folder == folder;
         let has_ca = spec["caGeneration"] == keys.ca_generation() && !keys.is_replacing_ca();
-        has_users && has_ca && self.nodes.running(name(cluster)).iter().all(has_folder)
+        let admin = self.secret(&format!("{}-admin", name(cluster))).unwrap();
+        let has_one_token = |pod: &String| self.nodes.processes[pod].mount.accepted == [admin.get("token").unwrap()];
+        has_users && has_ca && self.nodes.running(name(cluster)).iter().all(|pod| has_folder(pod) && has_one_token(pod))
     }
 
     /// Judges a world in which nothing has moved for a while. Each cause that is known here must be named first.

@@ -23,7 +23,7 @@ use crate::operations::{Action, Operation, Script, manifest, restored};
 use crate::storage::CLASSES;
 use crate::world::{BACKUPS, CLUSTERS, NAMESPACE, SNAPSHOTS, World, condition, holds, name, stem, text, uid};
 
-const ORIGINAL: &str = "demo";
+pub const ORIGINAL: &str = "demo";
 const STEP: SignedDuration = SignedDuration::from_secs(5);
 /// Longer than a hold, and than the pause of the snapshot controller.
 const STANDSTILL: SignedDuration = SignedDuration::from_mins(16);
@@ -104,7 +104,7 @@ impl Run {
         Run { world, operator: Arc::new(operator), scripts: Vec::new(), trace: Vec::new() }
     }
 
-    fn world(&self) -> MutexGuard<'_, World> {
+    pub fn world(&self) -> MutexGuard<'_, World> {
         self.world.lock().unwrap()
     }
 
@@ -197,7 +197,7 @@ impl Run {
     }
 
     /// Runs until nothing moves.
-    async fn rest(&mut self) -> Result<(), String> {
+    pub async fn rest(&mut self) -> Result<(), String> {
         for _ in 0..STEPS_MAX {
             let has_moved = self.step().await;
             let backups = self.world().all(BACKUPS);

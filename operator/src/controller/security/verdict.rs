@@ -162,7 +162,7 @@ fn stage(
         _ if !admin.is_some_and(|admin| token::is_rotated(admin, credentials.closed_at().unwrap_or_default())) => {
             not_yet(
                 Reason::RotatingAdminToken,
-                "The admin token may have travelled in clear text. It is replaced, and nodes still accept the old one.",
+                "The admin token is being replaced, and nodes still accept the old one.",
             )
         }
         _ => Verdict { value: "True", ..no(Reason::Closed, "All nodes demand TLS and a token.") },

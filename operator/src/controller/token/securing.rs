@@ -15,7 +15,7 @@ use crate::controller::security::secrets;
 
 /// The key that lets our tools fall back to clear text.
 const CLEAR_TEXT: &str = "clear-text";
-/// The key with the token from before the cluster was secured, until all nodes refuse it.
+/// The key with the token that a secured cluster has replaced last, until all nodes refuse it.
 const EXPOSED: &str = "exposed";
 
 /// How far a cluster with credentials is secured.
@@ -29,7 +29,7 @@ pub struct Securing {
     pub is_confirmed: bool,
     /// Whether any pod may know the present token.
     pub has_pods: bool,
-    /// Whether all running nodes refuse the token of [`dropped_after_securing`].
+    /// Whether all running nodes refuse the token of [`revoked`].
     pub is_old_token_refused: bool,
 }
 
@@ -67,15 +67,21 @@ pub fn trust(secret: &Secret) -> Option<Trust> {
     Some(Trust { ca: secrets::text(secret, CA)?.to_owned(), may_fall_back })
 }
 
-/// The token from before the cluster was secured, once it has left the Secret's list. Nodes accept it until their pods
-/// have that list.
-pub fn dropped_after_securing(secret: &Secret) -> Option<&str> {
+/// Remembers a replaced token, so that a secured cluster can report when its nodes refuse it.
+pub(super) fn await_refusal(secret: &mut Secret, old: &str) {
+    if secret.annotations().contains_key(ANNOTATION_CLOSED_AT) {
+        put(secret, EXPOSED, Some(old));
+    }
+}
+
+/// The replaced token, once it has left the Secret's list. Nodes accept it until their pods have that list.
+pub fn revoked(secret: &Secret) -> Option<&str> {
     secrets::text(secret, EXPOSED).filter(|exposed| !tokens(secret).0.iter().any(|token| token == exposed))
 }
 
-/// Whether no node accepts a token from before `closed_at`.
+/// Whether the nodes accept only the newest token, and that is not from before `closed_at`.
 pub fn is_rotated(secret: &Secret, closed_at: u64) -> bool {
-    is_marked(secret, closed_at) && secrets::text(secret, EXPOSED).is_none()
+    is_marked(secret, closed_at) && secrets::text(secret, EXPOSED).is_none() && !tokens(secret).are_several()
 }
 
 fn is_marked(secret: &Secret, closed_at: u64) -> bool {

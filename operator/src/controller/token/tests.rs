@@ -4,7 +4,10 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::{ACCEPTED, ANNOTATION_ROTATE, Step, TOKEN, Tokens, bytes, decide, fill, first, text, tokens};
+use super::{
+    ACCEPTED, ANNOTATION_ROTATE, Step, TOKEN, Tokens, awaits_answer, bytes, decide, fill, first, text, tokens,
+};
+use crate::controller::observe::{Observed, PodView};
 use crate::crd::KVCluster;
 
 fn cluster(uid: &str) -> KVCluster {
@@ -71,6 +74,18 @@ fn a_secret_of_somebody_else_is_not_touched_and_an_earlier_clusters_is_taken_ove
     assert_eq!(next(Some(foreign), "two").1, "not ours");
     let Step::Replace(taken) = decide(&cluster("u-2"), Some(made()), || "two".to_owned()) else { panic!() };
     assert_eq!((taken.owner_references()[0].uid.as_str(), text(&taken, TOKEN)), ("u-2", "one"));
+}
+
+#[test]
+fn a_rotation_waits_only_for_a_node_that_should_answer_soon() {
+    let awaits = |is_running, is_late, why: &str| {
+        let pods = [(0, PodView { is_running, is_late, ..PodView::default() })].into();
+        awaits_answer(&Observed { pods, silent: [(0, why.to_owned())].into(), ..Observed::default() })
+    };
+    assert!(awaits(true, false, "no answer in 3 s"));
+    assert!(!awaits(true, true, "no answer in 3 s"), "its machine is dead");
+    assert!(!awaits(false, false, "connection refused"), "it crashes");
+    assert!(!awaits(true, false, "10.0.0.1:7402: its disk is stalled"));
 }
 
 #[test]
