@@ -80,6 +80,7 @@ async fn read(object: &Guarded, context: &Context) -> Result<Option<Guarded>, Er
 async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut Phases) -> Result<Action, Error> {
     let names = Names::new(&cluster);
     let mut done = Vec::new();
+    cluster.status.iter_mut().for_each(KVClusterStatus::sort_conditions);
     let (mut ready, security, has_token) = Box::pin(prepare(context, &cluster, phases)).await;
     let admin = Arc::clone(&ready.admin);
     let observed = async {
@@ -103,6 +104,7 @@ async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut
         (status, outcome) = failed(context, cluster, &before, status, error);
     }
     status.fit(&before);
+    status.sort_conditions();
     done.extend(transitions(&before.conditions, &status.conditions));
     let desired = if cluster.spec.asleep { 0 } else { cluster.spec.replicas };
     context.metrics.report(&names, desired, &status, outcome.is_ok());

@@ -90,6 +90,27 @@ pub struct KVClusterStatus {
 }
 
 impl KVClusterStatus {
+    /// The types of all conditions, in the order in which a status lists them.
+    pub const CONDITIONS: [&str; 11] = [
+        "Available",
+        "Progressing",
+        "Degraded",
+        "Ready",
+        "AtRisk",
+        "Reaping",
+        "Shared",
+        "BackedUp",
+        "ChaosActive",
+        "Scheduled",
+        "Secured",
+    ];
+
+    /// Sorts the conditions. Several steps of a pass write them, and each would take another order for a change.
+    pub fn sort_conditions(&mut self) {
+        let rank = |kind: &str| Self::CONDITIONS.iter().take_while(|known| **known != kind).count();
+        self.conditions.sort_by_key(|condition| rank(&condition.type_));
+    }
+
     /// Leaves out the fields that an older CRD lacks, because the API server would refuse the whole status.
     ///
     /// `read`: the status as the server returned it. A CRD that has these fields fills in `replicas`.
@@ -146,6 +167,7 @@ pub struct NodeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// The number of writes that other nodes keep for this node and still have to deliver.
+    /// It is updated when it has doubled or halved, so it is 0 only if none are left.
     #[serde(default)]
     pub hints_owed: u64,
     /// The number of partitions that the node owns a copy of.

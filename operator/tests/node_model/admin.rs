@@ -90,7 +90,7 @@ impl<N: Network> NodeAdmin for Admin<N> {
     }
 
     async fn faults(&self, _: &str) -> Result<FaultStatus, FaultsError> {
-        panic!("no cluster here has an experiment")
+        Err(FaultsError::Refused("no node here allows faults".to_owned()))
     }
 
     async fn apply_faults(&self, address: &str, _: &str, _: u64) -> Result<FaultStatus, FaultsError> {

@@ -31,7 +31,7 @@ pub fn client(world: Arc<Mutex<World>>) -> Client {
 }
 
 fn answer(world: &mut World, request: &Parts, body: Value) -> Result<String, StatusCode> {
-    let path = request.uri.path().replace(&format!("/namespaces/{NAMESPACE}"), "");
+    let path = request.uri.path().replace(&format!("/namespaces/{NAMESPACE}/"), "/");
     let parts: Vec<&str> = path.split('/').skip(if path.starts_with("/apis/") { 4 } else { 3 }).collect();
     let query: Query =
         form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();

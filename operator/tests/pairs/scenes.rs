@@ -32,3 +32,13 @@ async fn the_admin_token_is_revoked_beside_a_pending_pod() {
     assert_eq!(run.rest().await, Ok(()));
     assert_eq!(accepting(&run), [false; 3]);
 }
+
+#[tokio::test]
+async fn the_operator_rests_while_the_annotation_of_an_experiment_stays() {
+    let mut run = secured().await;
+    let annotations =
+        json!({"chaos.driftkv.io/experiment": "{id: one, for: 5s, faults: [{kind: pause, node: demo-0, down: 1s}]}"});
+    run.world().merge(CLUSTERS, ORIGINAL, &json!({"metadata": {"annotations": annotations}}));
+    assert_eq!(run.rest().await, Ok(()));
+    assert_eq!(condition(&run.world().get(CLUSTERS, ORIGINAL).unwrap(), "ChaosActive")["reason"], "ChaosNotPermitted");
+}

@@ -208,7 +208,6 @@ fn node(inputs: &Inputs<'_>, ordinal: u32) -> NodeStatus {
     let said = observed.nodes.get(&ordinal);
     let member = observed.layout.as_ref().and_then(|layout| layout.members.iter().find(|member| member.name == name));
     let incarnation = said.map(|said| said.incarnation).or(member.map(|member| member.incarnation));
-    let hints = observed.nodes.values().flat_map(|node| &node.hints);
     let state = match (pod, said) {
         (_, Some(said)) => said.state.clone(),
         (None, None) => "no pod".to_owned(),
@@ -228,10 +227,18 @@ fn node(inputs: &Inputs<'_>, ordinal: u32) -> NodeStatus {
         claim_uid: lost::claim_uid(inputs, ordinal),
         version: said.map(|said| said.version.clone()),
         zone: member.map(|member| member.zone.clone()),
-        hints_owed: hints.filter(|hint| Some(hint.target) == incarnation).map(|hint| hint.hints).sum(),
+        hints_owed: hints_owed(inputs, &name, incarnation),
         partitions: said.map_or(0, |said| said.partitions_owned),
         name,
     }
+}
+
+/// The last count stays until the true one has doubled or halved. Otherwise each put would write the status.
+fn hints_owed(inputs: &Inputs<'_>, name: &str, incarnation: Option<u64>) -> u64 {
+    let hints = inputs.observed.nodes.values().flat_map(|node| &node.hints);
+    let owed: u64 = hints.filter(|hint| Some(hint.target) == incarnation).map(|hint| hint.hints).sum();
+    let last = inputs.cluster.status.iter().flat_map(|status| &status.nodes).find(|node| node.name == name);
+    last.map(|node| node.hints_owed).filter(|last| last.abs_diff(owed) < owed.min(*last)).unwrap_or(owed)
 }
 
 fn conditions(cluster: &KVCluster, drafts: Vec<ConditionDraft>, now: Timestamp) -> Vec<Condition> {
@@ -270,6 +277,7 @@ pub fn with_chaos(
     status.conditions.extend(plan.verdict.clone().map(|Verdict { holds, reason, message }| {
         condition(&before.conditions, generation, CHAOS_ACTIVE, word(holds), reason, message, now)
     }));
+    status.sort_conditions();
     status
 }
 
