@@ -1,6 +1,5 @@
 //! The operator's own metrics, as OpenMetrics text. docs/operator.md lists their names.
-//! Invariant: a cluster without a pass for [`FORGET_AFTER`] disappears from the page. Nothing else
-//! tells the operator that a KVCluster was deleted, because it sets no finalizer.
+//! Invariant: a cluster disappears from the page when it is deleted, or has had no report for [`FORGET_AFTER`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,8 +16,6 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
 use super::names::Names;
-use super::plan::CHAOS_ACTIVE;
-use super::security::SECURED;
 use crate::crd::KVClusterStatus;
 
 /// Ten times the longest pause between two passes over a settled cluster.
@@ -51,7 +48,7 @@ pub struct Metrics {
     backup_success: Family<Labels, Gauge>,
     backup_failed: Family<Labels, Gauge>,
     backup_due: Family<Labels, Gauge>,
-    seen: Arc<Mutex<BTreeMap<(String, String), Instant>>>,
+    seen: Arc<Mutex<BTreeMap<Names, Instant>>>,
 }
 
 impl Default for Metrics {
@@ -116,29 +113,28 @@ impl Metrics {
 
     /// Updates the metrics of one cluster from its status.
     pub fn report(&self, names: &Names, replicas: u32, status: &KVClusterStatus, succeeded: bool) {
-        let labels = |more: Option<(&'static str, &str)>| {
-            let mut labels: Labels = vec![("namespace", names.namespace.clone()), ("cluster", names.cluster.clone())];
-            labels.extend(more.map(|(key, value)| (key, value.to_owned())));
-            labels
-        };
         let counts = [("desired", replicas), ("ready", status.ready_replicas), ("updated", status.updated_replicas)];
         for (state, count) in counts {
-            self.nodes.get_or_create(&labels(Some(("state", state)))).set(i64::from(count));
+            self.nodes.get_or_create(&labels(names, Some(("state", state)))).set(i64::from(count));
         }
         for condition in &status.conditions {
-            let gauge = self.conditions.get_or_create(&labels(Some(("type", &condition.type_)))).clone();
+            let gauge = self.conditions.get_or_create(&labels(names, Some(("type", &condition.type_)))).clone();
             gauge.set(i64::from(condition.status == "True"));
         }
         if succeeded {
-            self.success.get_or_create(&labels(None)).set(Timestamp::now().as_second() as f64);
+            // A failed pass also lacks the conditions that it could not judge, and their alerts must go on.
+            let has_ended = |kind: &&str| status.conditions.iter().all(|condition| condition.type_ != *kind);
+            for kind in KVClusterStatus::CONDITIONS.into_iter().filter(has_ended) {
+                self.conditions.remove(&labels(names, Some(("type", kind))));
+            }
+            self.success.get_or_create(&labels(names, None)).set(Timestamp::now().as_second() as f64);
         }
-        let key = (names.namespace.clone(), names.cluster.clone());
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(key, Instant::now());
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(names.clone(), Instant::now());
     }
 
     /// Updates the metrics of one cluster's backups.
     pub fn report_backups(&self, names: &Names, figures: BackupFigures) {
-        let labels: Labels = vec![("namespace", names.namespace.clone()), ("cluster", names.cluster.clone())];
+        let labels = labels(names, None);
         for (family, time) in [(&self.backup_success, figures.last_good), (&self.backup_due, figures.due)] {
             match time {
                 Some(time) => drop(family.get_or_create(&labels).set(time.as_second())),
@@ -155,44 +151,40 @@ impl Metrics {
 
     /// The page of all metrics.
     pub fn page(&self) -> Result<String, fmt::Error> {
-        self.forget(Instant::now());
+        self.forget_outdated(Instant::now());
         let mut page = String::new();
         encode(&mut page, &self.registry)?;
         Ok(page)
     }
 
-    fn forget(&self, now: Instant) {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.retain(|(namespace, cluster), at| {
+    /// Removes all series of a cluster.
+    pub fn forget(&self, names: &Names) {
+        for state in ["desired", "ready", "updated"] {
+            self.nodes.remove(&labels(names, Some(("state", state))));
+        }
+        for kind in KVClusterStatus::CONDITIONS {
+            self.conditions.remove(&labels(names, Some(("type", kind))));
+        }
+        self.success.remove(&labels(names, None));
+        for family in [&self.backup_success, &self.backup_failed, &self.backup_due] {
+            family.remove(&labels(names, None));
+        }
+    }
+
+    fn forget_outdated(&self, now: Instant) {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner).retain(|names, at| {
             let is_kept = now.saturating_duration_since(*at) < FORGET_AFTER;
             if !is_kept {
-                let base: Labels = vec![("namespace", namespace.clone()), ("cluster", cluster.clone())];
-                let with = |key, value: &str| base.iter().cloned().chain([(key, value.to_owned())]).collect::<Labels>();
-                for state in ["desired", "ready", "updated"] {
-                    self.nodes.remove(&with("state", state));
-                }
-                for kind in [
-                    "Available",
-                    "Progressing",
-                    "Degraded",
-                    "Ready",
-                    "AtRisk",
-                    "Reaping",
-                    "BackedUp",
-                    "Scheduled",
-                    CHAOS_ACTIVE,
-                    SECURED,
-                ] {
-                    self.conditions.remove(&with("type", kind));
-                }
-                self.success.remove(&base);
-                for family in [&self.backup_success, &self.backup_failed, &self.backup_due] {
-                    family.remove(&base);
-                }
+                self.forget(names);
             }
             is_kept
         });
     }
+}
+
+fn labels(names: &Names, more: Option<(&'static str, &str)>) -> Labels {
+    let all = [("namespace", names.namespace.as_str()), ("cluster", &names.cluster)].into_iter().chain(more);
+    all.map(|(key, value)| (key, value.to_owned())).collect()
 }
 
 #[cfg(test)]
@@ -201,6 +193,8 @@ mod tests {
     use std::time::{Duration, Instant};
 
     use super::{FORGET_AFTER, Metrics, Names};
+    use crate::controller::plan::{SHARED, condition};
+    use crate::controller::reason::Reason;
     use crate::crd::KVClusterStatus;
 
     #[test]
@@ -218,7 +212,22 @@ mod tests {
         ] {
             assert!(page.contains(line), "{line}\n{page}");
         }
-        metrics.forget(Instant::now() + FORGET_AFTER);
+        metrics.forget_outdated(Instant::now() + FORGET_AFTER);
+        assert!(!metrics.page().unwrap().contains("demo"));
+    }
+
+    #[test]
+    fn a_series_ends_with_its_condition_or_its_cluster() {
+        let (metrics, names) = (Metrics::default(), Names { cluster: "demo".to_owned(), namespace: "db".to_owned() });
+        let shared = condition(&[], None, SHARED, "False", Reason::RegionLinking, String::new(), Default::default());
+        let linking = KVClusterStatus { conditions: vec![shared], ..KVClusterStatus::default() };
+        metrics.report(&names, 3, &linking, true);
+        for has_succeeded in [false, true] {
+            metrics.report(&names, 3, &KVClusterStatus::default(), has_succeeded);
+            assert_eq!(metrics.page().unwrap().contains(SHARED), !has_succeeded);
+        }
+        metrics.report(&names, 3, &linking, true);
+        metrics.forget(&names);
         assert!(!metrics.page().unwrap().contains("demo"));
     }
 }

@@ -72,7 +72,7 @@ pub const CLAIM: &str = "data";
 const LABEL_INSTANCE: &str = "app.kubernetes.io/instance";
 
 /// The names of all objects that belong to one cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Names {
     /// `metadata.name`.
     pub cluster: String,

@@ -72,6 +72,8 @@ async fn read(object: &Guarded, context: &Context) -> Result<Option<Guarded>, Er
             context.terms.forget(uid);
             context.placements.forget(uid);
             context.drains.forget(uid);
+            let [cluster, namespace] = [&meta.name, &meta.namespace].map(|text| text.clone().unwrap_or_default());
+            context.metrics.forget(&Names { cluster, namespace });
         }
     }
     Ok(read)

@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::ListParams;
-use kube::runtime::controller::{Config, Controller};
+use kube::runtime::controller::{self, Config, Controller};
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource, ResourceExt};
@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use super::backup::alone;
 use super::context::{Context, Guarded};
 use super::error::{Error, call};
-use super::names::{LABEL_CLUSTER, MANAGER};
+use super::names::{LABEL_CLUSTER, MANAGER, Names};
 use super::reconcile::{on_error, reconcile};
 use crate::crd::KVBackup;
 
@@ -131,12 +131,18 @@ async fn watch_one(context: Arc<Context>, scope: Option<&str>, mut stop: watch::
     let asked = stream::unfold(context.backup_asked.subscribe(), async |mut asked| {
         asked.changed().await.ok().map(|()| ((), asked))
     });
+    let metrics = &context.metrics.clone();
     let passes = controller.reconcile_all_on(asked).graceful_shutdown_on(stopped).run(reconcile, on_error, context);
     passes
         .for_each(|outcome| async move {
-            // `on_error` has already logged the errors of passes. These are errors of the watches.
-            if let Err(error @ kube::runtime::controller::Error::QueueError(_)) = outcome {
-                tracing::warn!(%error, "a watch failed; trying again");
+            match outcome {
+                // A deleted KVCluster gets no pass. This comes when its objects go, or when its next pass is due.
+                Err(controller::Error::ObjectNotFound(gone)) => {
+                    metrics.forget(&Names { cluster: gone.name, namespace: gone.namespace.unwrap_or_default() });
+                }
+                Err(error @ controller::Error::QueueError(_)) => tracing::warn!(%error, "a watch failed; trying again"),
+                // `on_error` has already logged the errors of passes.
+                _ => {}
             }
         })
         .await;
