@@ -40,7 +40,8 @@ chaos:
 # ValidatingAdmissionPolicy, which is left out with the CRD if crds.enabled is off.
 warnOfOpenClusters: true
 
-# The same for a change that drops a user or its newest token, as an older manifest does.
+# The same for a change that drops a user or its newest token, or takes something from a Redis database,
+# as an older manifest does.
 warnOfRevocations: true
 
 # Let the roles view, edit and admin of Kubernetes cover KVClusters and KVBackups. This needs crds.enabled too.

@@ -1,4 +1,4 @@
-//! What the API server says to changes of `spec.security`, and to a new KVCluster without it.
+//! What the API server says to changes of `spec.security` and `spec.redis`, and to a new KVCluster without security.
 //! Not here: single manifests that are refused (`tests/e2e/bad`).
 
 use std::time::{Duration, Instant};
@@ -80,8 +80,32 @@ fn warning(plane: &Plane) {
         assert!(since.elapsed() < WITHIN, "a dropped user causes no warning");
     }
     assert!(revokes(json!([{"name": "shop"}])) && !revokes(json!([{"name": "shop", "tokens": [3]}])));
+    harmful_changes_of_redis_get_warnings(plane);
     assert!(kubectl(plane, &["delete", "-f", &policy]).0);
     await_warning(false);
+}
+
+fn harmful_changes_of_redis_get_warnings(plane: &Plane) {
+    let change = |redis: Value, dry_run: &str| {
+        let patch = json!({"spec": {"redis": redis}}).to_string();
+        let (is_taken, said) = kubectl(plane, &["patch", "kvc/from-0", "--type=merge", "-p", &patch, dry_run]);
+        assert!(is_taken, "{said}");
+        said
+    };
+    let redis =
+        |number, bucket, allow: &[&str]| json!({"databases": [{"number": number, "bucket": bucket, "allow": allow}]});
+    assert!(!change(redis(3, "old", &["Counters"]), "--dry-run=none").contains("Warning"));
+    for (new, warning) in [
+        (Value::Null, Some("drops Redis database 3,")),
+        (redis(4, "old", &["Counters"]), Some("drops Redis database 3,")),
+        (redis(3, "new", &["Counters"]), Some("database 3 another bucket")),
+        (redis(3, "old", &[]), Some("an allowance from Redis database 3,")),
+        (redis(3, "old", &["Scripts", "Counters"]), None),
+    ] {
+        let said = change(new, "--dry-run=server");
+        assert_eq!(said.matches("Warning").count(), warning.iter().count(), "{said}");
+        assert!(warning.is_none_or(|warning| said.contains(warning)), "{said}");
+    }
 }
 
 fn apply(plane: &Plane, name: &str, security: &Value, flags: &[&str]) -> (bool, String) {
