@@ -1412,9 +1412,9 @@ spec:
                       type: string
                     hintsOwed:
                       default: 0
-                      description: >-
-                        The number of writes that other nodes keep for this node and still have to
-                        deliver.
+                      description: |-
+                        The number of writes that other nodes keep for this node and still have to deliver.
+                        It is updated when it has doubled or halved, so it is 0 only if none are left.
                       minimum: 0
                       type: integer
                     incarnation:

@@ -136,9 +136,9 @@ pub(super) fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
             continue;
         }
         for holder in others.iter().copied().chain(itself) {
-            let owed = holder.hints.iter().find(|hint| hint.target == node.incarnation && hint.hints > 0);
-            if let Some(owed) = owed {
-                return Some(format!("{} still owes {} {} hints", holder.name, node.name, owed.hints));
+            // The message has no count, because each new one would write the status.
+            if holder.hints.iter().any(|hint| hint.target == node.incarnation && hint.hints > 0) {
+                return Some(format!("{} still owes {} some hints", holder.name, node.name));
             }
         }
     }

@@ -67,7 +67,7 @@ fn a_healthy_pod_waits_for_whatever_is_not_known_to_be_well_of_the_others() {
         ("demo-0 does not see demo-1 alive", |w| w.peer(0, 1).boot = 0),
         ("demo-1 has not compared its data with demo-0", |w| w.peer(1, 0).anti_entropy_rounds = 0),
         ("no node reports its layout", |w| w.observed.layout = None),
-        ("demo-2 still owes demo-1 4 hints", |w| {
+        ("demo-2 still owes demo-1 some hints", |w| {
             w.node(2).hints.push(HintStatus { target: 101, hints: 4, ..HintStatus::default() });
         }),
     ];

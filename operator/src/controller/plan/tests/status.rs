@@ -192,6 +192,17 @@ fn each_node_is_reported_with_what_others_owe_it() {
 }
 
 #[test]
+fn the_count_of_hints_changes_when_it_has_doubled_or_halved() {
+    let mut world = World::serving();
+    for (hints, shown) in [(1, 1), (100, 100), (199, 100), (200, 200), (101, 200), (100, 100), (1, 1), (0, 0)] {
+        world.node(0).hints = vec![HintStatus { target: 101, hints, ..HintStatus::default() }];
+        let status = world.plan().status;
+        assert_eq!(status.nodes[1].hints_owed, shown);
+        world.cluster.status = Some(status);
+    }
+}
+
+#[test]
 fn where_zones_came_from_is_remembered() {
     let mut world = World::empty();
     world.observed.zones.get_mut(&1).unwrap().source = ZoneSource::NodeNames;
