@@ -19,7 +19,7 @@ use crate::node::Node;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::quorum::Quorum;
 use crate::shared::Shared;
-use crate::shared::effect::{Failure, Origin, Request};
+use crate::shared::effect::{Failure, Health, Origin, Request};
 
 mod checks;
 mod forward;
@@ -97,6 +97,11 @@ fn route(shared: &Shared, admission: &DiskAdmission, origin: Origin, partition: 
         return Route::Here(Role::Primary);
     }
     let reachable = shared.primaries(partition).into_iter().filter(|owner| shared.reaches(*owner));
+    // When a cut heals, the other side may still lack what this node's clients have written and now want to remove.
+    let has_quorum = shared.health() == Health::InMinority && reachable.clone().count() >= shared.quorum();
+    if is_owner && has_quorum && !planted(Bug::MinorityForwardsAll) {
+        return Route::Here(Role::Primary);
+    }
     match any_owner(shared, admission, partition, reachable) {
         Some(owner) if owner == me => return Route::Here(Role::Primary),
         Some(owner) => return Route::Forward(owner),

@@ -18,6 +18,7 @@ scenes! {
     a_first_owner_gets_its_rows_back_during_an_increment: Three,
     a_first_owner_has_recovered_during_an_increment: Three,
     an_owner_reaches_only_a_node_that_is_none: PlainFive,
+    an_owner_in_a_minority_has_its_quorum: PlainFive,
     a_full_node_reaches_only_one_other: Three,
     an_old_report_of_health_arrives_late: Three,
     a_first_owner_is_full_beside_an_old_release: Three,
@@ -128,6 +129,16 @@ fn an_owner_reaches_only_a_node_that_is_none(stage: &mut Stage) {
         matches!(outcome, Some(Ok(_))),
         &format!("another owner takes the put: {outcome:?}"),
     );
+}
+
+fn an_owner_in_a_minority_has_its_quorum(stage: &mut Stage) {
+    let row = row(stage);
+    (0..5).filter(|node| !row[..2].contains(node)).for_each(|node| cut_apart(stage, row[0], node));
+    stage.wait_until("it notices", |stage| stage.world.health(row[0]) == Health::InMinority);
+    stage.world.record(|it| matches!(it, Message::Forward { .. }));
+    let put = Put { w: 2, ..stage.put() };
+    let is_own = matches!(stage.send(row[0], &put), Some(Ok(_))) && stage.world.recorded.is_empty();
+    stage.expect(JobsStay, is_own, "it coordinates the put of its client");
 }
 
 fn a_full_node_reaches_only_one_other(stage: &mut Stage) {
