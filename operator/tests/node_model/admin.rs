@@ -89,7 +89,8 @@ impl<N: Network> NodeAdmin for Admin<N> {
         panic!("no cluster here has moved")
     }
 
-    async fn faults(&self, _: &str) -> Result<FaultStatus, FaultsError> {
+    async fn faults(&self, address: &str) -> Result<FaultStatus, FaultsError> {
+        assert_eq!(self.0.at(address, |nodes, _| Ok(nodes.has_experiment)), Ok(true), "nobody asked for an experiment");
         Err(FaultsError::Refused("no node here allows faults".to_owned()))
     }
 

@@ -29,6 +29,8 @@ pub struct NodeModel {
     pub processes: BTreeMap<String, Process>,
     /// Whether a user of the suite ever consents to a restore that lacks a copy.
     pub may_accept_loss: bool,
+    /// Whether a user of the suite has asked for an experiment. Only then may the operator ask about faults.
+    pub has_experiment: bool,
     /// The requests that the operator should never have sent. The suite takes them after each call.
     pub breaches: Vec<String>,
 }

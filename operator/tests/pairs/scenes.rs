@@ -36,6 +36,7 @@ async fn the_admin_token_is_revoked_beside_a_pending_pod() {
 #[tokio::test]
 async fn the_operator_rests_while_the_annotation_of_an_experiment_stays() {
     let mut run = secured().await;
+    run.world().nodes.has_experiment = true;
     let annotations =
         json!({"chaos.driftkv.io/experiment": "{id: one, for: 5s, faults: [{kind: pause, node: demo-0, down: 1s}]}"});
     run.world().merge(CLUSTERS, ORIGINAL, &json!({"metadata": {"annotations": annotations}}));
