@@ -19,7 +19,7 @@ use crate::node::Node;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::quorum::Quorum;
 use crate::shared::Shared;
-use crate::shared::effect::{Failure, Health, Origin, Request};
+use crate::shared::effect::{Failure, Health, Origin, Put, Request};
 
 mod checks;
 mod forward;
@@ -90,15 +90,15 @@ fn last_hopes(
 }
 
 /// Where a put runs that any replica may coordinate.
-fn route(shared: &Shared, admission: &DiskAdmission, origin: Origin, partition: PartitionId) -> Route {
-    let me = shared.me();
+fn route(shared: &Shared, admission: &DiskAdmission, origin: Origin, put: &Put) -> Route {
+    let (me, partition) = (shared.me(), shared.partition_of(&put.key));
     let is_owner = shared.is_primary(partition, me) || (planted(Bug::JoinerMints) && shared.stores(partition));
     if is_owner && (!shared.health().is_sick() || matches!(origin, Origin::Forwarded { .. })) {
         return Route::Here(Role::Primary);
     }
     let reachable = shared.primaries(partition).into_iter().filter(|owner| shared.reaches(*owner));
     // When a cut heals, the other side may still lack what this node's clients have written and now want to remove.
-    let has_quorum = shared.health() == Health::InMinority && reachable.clone().count() >= shared.quorum();
+    let has_quorum = shared.health() == Health::InMinority && reachable.clone().count() >= put.r.max(put.w) as usize;
     if is_owner && has_quorum && !planted(Bug::MinorityForwardsAll) {
         return Route::Here(Role::Primary);
     }

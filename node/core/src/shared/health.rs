@@ -155,7 +155,7 @@ impl Shared {
     }
 
     /// How many members the usual requests need. A majority is never cut off, whatever they ask for.
-    pub(crate) fn quorum(&self) -> usize {
+    fn quorum(&self) -> usize {
         let cluster = &self.settings.cluster;
         let usual = if self.leader().is_some() { u32::MAX } else { cluster.read_quorum.max(cluster.write_quorum) };
         self.majority_of_members().min(usual as usize)

@@ -169,7 +169,7 @@ impl Node {
             return self.lead.put(&mut replica!(self, store), &mut self.forwards, origin, put, deadline);
         }
         let partition = self.shared.partition_of(&put.key);
-        if matches!(route(&self.shared, &self.admission, origin, partition), Route::Here(_))
+        if matches!(route(&self.shared, &self.admission, origin, &put), Route::Here(_))
             || put.key.kind().needs_owner()
             || planted(Bug::ForwardsTwice)
         {

@@ -125,7 +125,7 @@ impl Node {
             Coordinator::AnyOwner | Coordinator::FirstOwner => {
                 self.handover.route(&mut self.shared, &self.admission, origin, &put)
             }
-            Coordinator::AnyReplica => route(&self.shared, &self.admission, origin, self.shared.partition_of(&put.key)),
+            Coordinator::AnyReplica => route(&self.shared, &self.admission, origin, &put),
         };
         if let Err(failure) = space
             && (matches!(route, Route::Here(_)) || !self.admission.may_pass_on(&self.shared, &put))

@@ -139,6 +139,9 @@ fn an_owner_in_a_minority_has_its_quorum(stage: &mut Stage) {
     let put = Put { w: 2, ..stage.put() };
     let is_own = matches!(stage.send(row[0], &put), Some(Ok(_))) && stage.world.recorded.is_empty();
     stage.expect(JobsStay, is_own, "it coordinates the put of its client");
+    let put = Put { w: 3, ..stage.put() };
+    let is_taken = matches!(stage.send(row[0], &put), Some(Ok(_)));
+    stage.expect(JobsAreTakenOver, is_taken, "another owner takes a put that needs more copies");
 }
 
 fn a_full_node_reaches_only_one_other(stage: &mut Stage) {
