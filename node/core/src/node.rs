@@ -324,6 +324,12 @@ impl Node {
         self.shared.health()
     }
 
+    /// Whether balancers should send clients to other nodes, because this one is sick or about to leave.
+    /// A node that is cut off cannot know that.
+    pub fn should_drain(&self) -> bool {
+        self.rebalancing.is_draining() || self.shared.is_sick_and_dispensable()
+    }
+
     /// Whether this data directory can never serve again, because it was rolled back or has left its cluster.
     pub fn is_spent(&self) -> bool {
         self.shared.halted.is_some() || self.rebalancing.is_retired()

@@ -230,6 +230,11 @@ impl World {
         self.machines[node].node.as_ref().expect("the node runs").health()
     }
 
+    /// Whether a node that runs wants its clients to go elsewhere.
+    pub fn should_drain(&self, node: usize) -> bool {
+        self.machines[node].node.as_ref().is_some_and(Node::should_drain)
+    }
+
     /// Whether no request is under way on any node of a wanted cluster.
     pub fn is_idle(&self) -> bool {
         self.present().into_iter().filter_map(|node| self.machines[node].node.as_ref()).all(Node::is_idle)
@@ -252,6 +257,7 @@ impl World {
         settings.timeout_ms = if is_patient { 3_000 } else { 600 };
         settings.interpreter = Some(|script, _, call| Ok(call(script.arguments.clone())));
         (settings.stall_ms, settings.recovery_ms) = (720, RECOVERY_MS);
+        settings.drain_delay_ms = if self.tuning.is_scripted { 300 } else { 0 };
         settings.hint_interval_ms = 200;
         settings.probe_interval_ms = 60;
         settings.tree_interval_ms = self.tuning.tree_interval_ms;

@@ -201,6 +201,8 @@ pub enum Bug {
     FullDiskRefusesAllScripts, // A full disk refuses a script that would only delete.
     FullDiskTakesAllScripts, // A script may add a value to the space that is kept for deletes.
     MinorityUnnoticed, // A node that reaches one other counts as working.
+    SickNodesAllDrain, // Sick nodes count on each other to serve their clients.
+    LeavesWithoutDraining, // A member is removed while balancers still send it requests.
     MinorityForwardsAll, // An owner in a minority passes on puts for which it has a quorum.
     SlowLeaderReplaced, // A leader with a slow disk answers heartbeats only after its syncs.
     SickCoordinatorStays, // The first member that answers coordinates the moves.

@@ -31,6 +31,8 @@ pub struct Settings {
     pub stall_ms: u64,
     /// How long a node that was sick must be well before it gets its jobs back.
     pub recovery_ms: u64,
+    /// How long a member that leaves goes on serving after it has handed over everything.
+    pub drain_delay_ms: u64,
     pub hint_interval_ms: u64,
     pub tree_interval_ms: u64,
     pub verify_interval_ms: u64,
@@ -97,6 +99,7 @@ impl Settings {
             probe_interval_ms: 250,
             stall_ms: 3_000,
             recovery_ms: 30_000,
+            drain_delay_ms: 0,
             hint_interval_ms: 1_000,
             tree_interval_ms: 50,
             verify_interval_ms: 600_000,

@@ -93,15 +93,10 @@ fn last_hopes(
 fn route(shared: &Shared, admission: &DiskAdmission, origin: Origin, put: &Put) -> Route {
     let (me, partition) = (shared.me(), shared.partition_of(&put.key));
     let is_owner = shared.is_primary(partition, me) || (planted(Bug::JoinerMints) && shared.stores(partition));
-    if is_owner && (!shared.health().is_sick() || matches!(origin, Origin::Forwarded { .. })) {
+    if is_owner && (keeps_put(shared, partition, put) || matches!(origin, Origin::Forwarded { .. })) {
         return Route::Here(Role::Primary);
     }
     let reachable = shared.primaries(partition).into_iter().filter(|owner| shared.reaches(*owner));
-    // When a cut heals, the other side may still lack what this node's clients have written and now want to remove.
-    let has_quorum = shared.health() == Health::InMinority && reachable.clone().count() >= put.r.max(put.w) as usize;
-    if is_owner && has_quorum && !planted(Bug::MinorityForwardsAll) {
-        return Route::Here(Role::Primary);
-    }
     match any_owner(shared, admission, partition, reachable) {
         Some(owner) if owner == me => return Route::Here(Role::Primary),
         Some(owner) => return Route::Forward(owner),
@@ -113,6 +108,18 @@ fn route(shared: &Shared, admission: &DiskAdmission, origin: Origin, put: &Put) 
         Some(node) if node != me => Route::Forward(node),
         Some(_) => Route::Here(Role::Fallback),
         None => Route::Nowhere,
+    }
+}
+
+/// Whether this owner coordinates a put of its own client, and does not look for a healthier one.
+pub(crate) fn keeps_put(shared: &Shared, partition: PartitionId, put: &Put) -> bool {
+    match shared.health() {
+        // When a cut heals, the other side may lack what this node's clients have written and now want to remove.
+        Health::InMinority | Health::CutOff if !planted(Bug::MinorityForwardsAll) => {
+            let reachable = shared.primaries(partition).into_iter().filter(|owner| shared.reaches(*owner));
+            reachable.count() >= put.r.max(put.w) as usize
+        }
+        health => !health.is_sick(),
     }
 }
 

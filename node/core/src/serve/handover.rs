@@ -15,7 +15,7 @@ use crate::base::id::{Incarnation, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::serve::admission::DiskAdmission;
-use crate::serve::coordinator::{Role, Route, any_owner};
+use crate::serve::coordinator::{Role, Route, any_owner, keeps_put};
 use crate::shared::Shared;
 use crate::shared::effect::{Coordinator, Health, Origin, Put};
 use crate::shared::message::{Handover as Note, Message};
@@ -66,7 +66,7 @@ impl Handover {
         let answers = |owner: &Incarnation| *owner == me || shared.peers.is_answering(*owner, shared.now());
         let chosen = match is_ordered {
             true => self.first_owner(shared, partition),
-            false if is_owner && !shared.health().is_sick() => Some(me),
+            false if is_owner && keeps_put(shared, partition, put) => Some(me),
             false => any_owner(shared, admission, partition, self.owners(shared, partition).filter(answers)),
         };
         let Some((chosen, answers)) = chosen.map(|owner| (owner, answers(&owner))) else { return Route::Nowhere };

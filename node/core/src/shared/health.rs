@@ -148,6 +148,19 @@ impl Shared {
         self.health() == Health::Stalled && self.other_members().into_iter().filter(serves).count() >= self.quorum()
     }
 
+    /// Whether this node is sick, and knows that clients can do without it. That needs a member that works, and a
+    /// quorum of members that serve and rank before this one. So sick nodes never all count on each other.
+    pub(crate) fn is_sick_and_dispensable(&self) -> bool {
+        if self.health() <= Health::InMinority || self.health() == Health::CutOff {
+            return false;
+        }
+        let ranks_before = |rank| rank < (self.health(), self.me()) || planted(Bug::SickNodesAllDrain);
+        let present = self.other_members().into_iter().filter(|member| self.is_present(*member));
+        let ranks = present.map(|member| (self.monitor.reported(member), member));
+        let serving: Vec<_> = ranks.filter(|rank| rank.0.can_serve() && ranks_before(*rank)).collect();
+        serving.len() >= self.quorum() && serving.iter().any(|(health, _)| !health.is_sick())
+    }
+
     /// How many members are present, this one included.
     pub(crate) fn count_present(&self) -> usize {
         let members = self.layout.iter().flat_map(|layout| &layout.members);

@@ -28,6 +28,8 @@ pub(super) struct Coordinator {
     own: Option<(u64, Progress)>,
     /// Since when members cannot be reached.
     away_since: BTreeMap<Incarnation, Time>,
+    /// Since when this node leaves and holds nothing.
+    draining_since: Option<Time>,
 }
 
 impl Coordinator {
@@ -49,6 +51,7 @@ impl Rebalancing {
         let (me, now) = (shared.me(), shared.now());
         let Some(layout) = shared.layout.as_ref().filter(|layout| !layout.is_settled()) else {
             self.coordinator.away_since.clear();
+            self.coordinator.draining_since = None;
             return Ok(None);
         };
         if now < self.coordinator.due {
@@ -59,7 +62,12 @@ impl Rebalancing {
         let staying = members.filter(|member| shared.is_present(*member) && layout.duty(*member) != Duty::Leave);
         let coordinator =
             shared.healthiest(staying.take(if planted(Bug::SickCoordinatorStays) { 1 } else { usize::MAX }));
-        let (version, progress) = (layout.version, self.progress(store, shared, holdings)?);
+        let (version, mut progress) = (layout.version, self.progress(store, shared, holdings)?);
+        let is_draining = progress.is_empty && layout.duty(me) == Duty::Leave && !planted(Bug::LeavesWithoutDraining);
+        let since = is_draining.then(|| self.coordinator.draining_since.unwrap_or(now));
+        // A node that was removed refuses all requests, so balancers need time to stop sending them.
+        progress.is_empty &= since.is_none_or(|since| since.until(now) >= shared.settings.drain_delay_ms);
+        self.coordinator.draining_since = since;
         let absent = self.long_absent(shared);
         if coordinator == Some(me) {
             self.report_to_self(shared, progress);
@@ -71,6 +79,11 @@ impl Rebalancing {
             shared.outbox.send(release, coordinator, Message::Move(Move::Tell { version, progress }));
         }
         Ok(None)
+    }
+
+    /// Whether this node has handed over everything, and is about to be removed.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.coordinator.draining_since.is_some()
     }
 
     fn progress(&self, store: &dyn Store, shared: &Shared, holdings: &Holdings) -> Result<Progress, StoreError> {

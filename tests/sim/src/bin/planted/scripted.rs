@@ -170,6 +170,8 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     (Bug::StallEndsWithEachSync, Invariant::JobsStay, "a_disk_stays_too_slow"),
     (Bug::FullDiskRefusesAllScripts, Invariant::RefusalsAreTrue, "full_disks_take_a_script_that_only_deletes"),
     (Bug::FullDiskTakesAllScripts, Invariant::RefusalsAreTrue, "full_disks_take_a_script_that_only_deletes"),
+    (Bug::SickNodesAllDrain, Invariant::JobsStay, "nodes_fill_up_one_after_another"),
+    (Bug::LeavesWithoutDraining, Invariant::JobsAreTakenOver, "a_member_drains_before_it_leaves"),
     (Bug::MinorityForwardsAll, Invariant::JobsStay, "an_owner_in_a_minority_has_its_quorum"),
     (Bug::StalledSourceAsked, Invariant::JobsAreTakenOver, "a_joiner_leaves_a_stalled_source_alone"),
     (Bug::SickGatewayKept, Invariant::JobsAreTakenOver, "a_cut_off_gateway_is_replaced_before_any_write"),

@@ -2,7 +2,7 @@
 
 use driftkv_core::effect::{Failure, Health, Put, Reply};
 use driftkv_core::feature::Feature;
-use driftkv_core::layout::{Order, Slot};
+use driftkv_core::layout::{Duty, Edit, Order, Slot};
 use driftkv_core::message::{Message, Move};
 use driftkv_core::redis::{Frame, Outcome};
 
@@ -11,7 +11,7 @@ use crate::invariants::redis::model::transaction;
 use crate::run::scenes::scenes;
 use crate::run::stage::Stage;
 use crate::world::network::Cut;
-use crate::world::{RECOVERY_MS, RESERVE, index, member};
+use crate::world::{RECOVERY_MS, RESERVE, incarnation, index, member};
 
 scenes! {
     a_first_owner_fills_up_during_an_increment: Three,
@@ -19,6 +19,9 @@ scenes! {
     a_first_owner_has_recovered_during_an_increment: Three,
     an_owner_reaches_only_a_node_that_is_none: PlainFive,
     an_owner_in_a_minority_has_its_quorum: PlainFive,
+    a_cut_off_owner_finds_its_peers_again: PlainFive,
+    nodes_fill_up_one_after_another: Three,
+    a_member_drains_before_it_leaves: PlainFive,
     a_full_node_reaches_only_one_other: Three,
     an_old_report_of_health_arrives_late: Three,
     a_first_owner_is_full_beside_an_old_release: Three,
@@ -142,6 +145,39 @@ fn an_owner_in_a_minority_has_its_quorum(stage: &mut Stage) {
     let put = Put { w: 3, ..stage.put() };
     let is_taken = matches!(stage.send(row[0], &put), Some(Ok(_)));
     stage.expect(JobsAreTakenOver, is_taken, "another owner takes a put that needs more copies");
+}
+
+fn a_cut_off_owner_finds_its_peers_again(stage: &mut Stage) {
+    let owner = row(stage)[0];
+    (0..5).filter(|node| *node != owner).for_each(|node| cut_apart(stage, owner, node));
+    stage.wait_until("it notices", |stage| stage.world.health(owner) == Health::CutOff);
+    stage.world.record(|it| matches!(it, Message::Forward { .. }));
+    stage.world.heal();
+    for _ in 0..40 {
+        let put = Put { r: 1, w: 1, ..stage.put() };
+        stage.post(owner, &put);
+        stage.wait(3);
+    }
+    stage.expect(JobsStay, stage.world.recorded.is_empty(), "it coordinates the puts that need only its own copy");
+}
+
+fn nodes_fill_up_one_after_another(stage: &mut Stage) {
+    for (node, expected) in [(0, 1), (1, 1), (2, 0)] {
+        stage.world.leave_space(node, 0);
+        stage.wait(1_000);
+        let draining = (0..3).filter(|node| stage.world.should_drain(*node)).count();
+        stage.expect(JobsStay, draining == expected, &format!("{expected} nodes drain, and not {draining}"));
+    }
+}
+
+fn a_member_drains_before_it_leaves(stage: &mut Stage) {
+    stage.world.propose(0, Edit { incarnation: incarnation(4), duty: Some(Duty::Leave), ..Edit::default() }.into());
+    stage.wait_until("it holds nothing", |stage| stage.world.should_drain(4) || !stage.world.is_serving(4));
+    stage.wait(200);
+    let put = stage.put();
+    let is_served = matches!(stage.send(4, &put), Some(Ok(_)));
+    stage.expect(JobsAreTakenOver, is_served, "it serves until balancers have noticed that it drains");
+    stage.wait_until("it has left", |stage| !stage.world.is_serving(4));
 }
 
 fn a_full_node_reaches_only_one_other(stage: &mut Stage) {
