@@ -25,7 +25,22 @@ jobs:
       with: {persist-credentials: false}
     - run: make demo test
 
-  # REQUIRE_ALL is not set here, because some scenarios need the project's own cluster.
+  # This job builds no plugin, so the tutorial's commands go through the wrapper of `make kind`.
+  tutorial:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+    - uses: actions/checkout@v6
+      with: {persist-credentials: false}
+    - uses: ./.github/actions/setup
+      with: {cache: false}
+    - uses: helm/kind-action@v1
+      with: {install_only: true, version: v0.31.0, kubectl_version: v1.34.3}
+    - run: make kind
+    - run: . .kind/env && tests/e2e/manual.py --kind
+    - run: make kind-down
+
+  # Some scenarios need the project's own cluster, so tests/e2e/kind-skips.txt stands in for REQUIRE_ALL.
   e2e-kind:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

@@ -3,6 +3,7 @@
 
 `tests/e2e/run --manual` starts it on a fresh test cluster that has the image and the CSI driver,
 but no operator. DRIFTKV_BIN names the folder of `kubectl-driftkv`. The pages also need jq.
+With `--kind`, it follows only the tutorial and opens its dashboard, after a fresh `make kind`.
 
 | Block | What happens to it |
 |---|---|
@@ -27,10 +28,12 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from urllib.request import ProxyHandler, build_opener
 
 ROOT = Path(__file__).resolve().parents[2]
 COMMAND_SECONDS_MAX = 600
 REPEAT_SECONDS_MAX = 300
+IS_ON_KIND = sys.argv[1:] == ["--kind"]
 
 # Order: `install` makes the cluster that most pages use, and `operator` also needs the tutorial's.
 PAGES = [
@@ -115,6 +118,32 @@ def main() -> None:
     print(f"manual: {manifest_count} manifests and {transcript_count} transcripts are right")
 
 
+def main_on_kind() -> None:
+    if Path(os.environ.get("KUBECONFIG", "")).resolve() != ROOT / ".kind/kubeconfig":
+        sys.exit("manual: run `make kind` and `. .kind/env` first.")
+    os.environ.update(NO_COLOR="1", TERM="dumb")
+    with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
+        try:
+            open_dashboard()
+            follow("tutorial")
+        except Mismatch as mismatch:
+            sys.exit(f"manual: FAILED: {mismatch}")
+
+
+def open_dashboard() -> None:
+    """Fetches the page from the address that the plugin prints."""
+    words = ["timeout", "60", "kubectl", "driftkv", "dashboard"]
+    with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as child:
+        try:
+            assert child.stdout
+            url = child.stdout.readline().decode().removeprefix("dashboard: ").strip()
+            build_opener(ProxyHandler({})).open(url, timeout=30).close()
+        except (OSError, ValueError) as error:
+            raise Mismatch(f"the dashboard does not open: {error}") from error
+        finally:
+            child.terminate()
+
+
 def validate_manifests() -> int:
     """Returns their number. It removes its CRDs again, because the chart must own them."""
     require("the CRDs", "kubectl create -f crds/")
@@ -134,7 +163,8 @@ def validate_manifests() -> int:
 def follow(page: str) -> int:
     """Does what the page says, and returns the number of its transcripts."""
     began, count = time.monotonic(), 0
-    require(f"before docs/{page}.md", BEFORE.get(page, ""))
+    if not IS_ON_KIND:
+        require(f"before docs/{page}.md", BEFORE.get(page, ""))
     for block in blocks(ROOT / f"docs/{page}.md"):
         # The machines have the image already, under a name without a registry.
         text = block.text.replace("REGISTRY/", "")
@@ -174,7 +204,9 @@ def run(command: str) -> Outcome:
     ours, theirs = pty.openpty()
     words = ["timeout", str(COMMAND_SECONDS_MAX), "bash", "-e", "-o", "pipefail", "-c", command]
     printed = b""
-    with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=theirs, stderr=theirs) as child:
+    # Docker gives the plugin a terminal only if the input is one too.
+    given = theirs if IS_ON_KIND else subprocess.DEVNULL
+    with subprocess.Popen(words, stdin=given, stdout=theirs, stderr=theirs) as child:
         os.close(theirs)
         try:
             # Linux reports the end of a terminal's output as an error.
@@ -216,4 +248,7 @@ def in_order(siblings: re.Match[str]) -> str:
 
 
 if __name__ == "__main__":
-    main()
+    if IS_ON_KIND:
+        main_on_kind()
+    else:
+        main()

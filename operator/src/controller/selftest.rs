@@ -40,6 +40,8 @@ const NODES: u32 = 3;
 const USER: &str = "app";
 /// How long to wait before looking again.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// How long an operator may take to write the first status, before the log doubts that there is one.
+const FIRST_STATUS_MAX: Duration = Duration::from_secs(10);
 /// How long deleting everything may take. Pods end within 20 s, and a busy Kubernetes needs some
 /// time more.
 const CLEAR_MAX: Duration = Duration::from_secs(90);
@@ -147,19 +149,19 @@ impl Site<'_> {
 
     /// Waits until the cluster is Ready and Secured. Errors: at the deadline, what its status and its pods say.
     async fn ready(&self, deadline: Instant) -> Result<(), Failure> {
-        let mut reported = String::new();
+        let (began, mut reported) = (Instant::now(), String::new());
         loop {
             let cluster = call("read the KVCluster", self.clusters.get(&self.args.name)).await?;
             if is_ready(&cluster) && is_true(&cluster, SECURED) {
                 return Ok(());
             }
             let now = conditions(cluster.status.as_ref());
-            if now != reported {
+            if now != reported && is_worth_saying(cluster.status.as_ref(), began.elapsed()) {
                 say(format!("waiting: {now}"));
-                reported = now;
+                reported.clone_from(&now);
             }
             if timeout_at(deadline, sleep(LOOK_AGAIN)).await.is_err() {
-                return Err(Failure::NotReady(format!("{reported}; pods: {}", self.describe_pods().await)));
+                return Err(Failure::NotReady(format!("{now}; pods: {}", self.describe_pods().await)));
             }
         }
     }
@@ -260,6 +262,10 @@ fn is_ready(cluster: &KVCluster) -> bool {
 
 fn is_true(cluster: &KVCluster, kind: &str) -> bool {
     cluster.status.iter().flat_map(|status| &status.conditions).any(|of| of.type_ == kind && of.status == "True")
+}
+
+fn is_worth_saying(status: Option<&KVClusterStatus>, waited: Duration) -> bool {
+    status.is_some_and(|status| !status.conditions.is_empty()) || waited >= FIRST_STATUS_MAX
 }
 
 /// The conditions that say why the cluster is not Ready.

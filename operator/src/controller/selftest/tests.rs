@@ -4,7 +4,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
-use super::{LABEL_SELFTEST, Selftest, conditions, describe_pod, is_ready, wanted};
+use super::{FIRST_STATUS_MAX, LABEL_SELFTEST, Selftest, conditions, describe_pod, is_ready, is_worth_saying, wanted};
 use crate::crd::KVCluster;
 use crate::spec::{PodsSpec, PullSecret};
 
@@ -70,4 +70,13 @@ fn a_failure_says_which_conditions_and_pods_are_in_the_way() {
     .unwrap();
     assert_eq!(describe_pod(&pod), "selftest-1-0 Pending (ErrImagePull)");
     assert_eq!(describe_pod(&Pod::default()), " without a phase");
+}
+
+#[test]
+fn a_missing_status_is_reported_only_after_a_while() {
+    let soon = FIRST_STATUS_MAX / 2;
+    assert!(!is_worth_saying(None, soon));
+    assert!(is_worth_saying(None, FIRST_STATUS_MAX));
+    let seen = cluster(json!({"observedGeneration": 1, "conditions": [condition("Ready", "False", "NodeStuck")]}));
+    assert!(is_worth_saying(seen.status.as_ref(), soon));
 }

@@ -41,7 +41,13 @@ pub fn say(line: String) {
 
 /// Says that this Kubernetes cannot show the subject of the scenario. The scenario may go on with
 /// the rest, but it no longer counts as passed.
+///
+/// If E2E_SKIPS is set, the scenario fails unless `why` contains one of its lines.
 pub fn skip(why: &str) {
+    if let Ok(accepted) = std::env::var("E2E_SKIPS") {
+        let is_accepted = accepted.lines().any(|line| !line.is_empty() && why.contains(line));
+        assert!(is_accepted, "this Kubernetes has no excuse for skipping: {why}");
+    }
     SKIPPED.set(Some(why.to_owned()));
 }
 
