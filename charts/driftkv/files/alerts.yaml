@@ -1,6 +1,6 @@
 # Rules for Prometheus. The chart puts them into a PrometheusRule (`monitoring.rules.enabled`); without the operator of Prometheus,
 # name this file in `rule_files`. tests/e2e/tests/kubernetes_suites/monitoring.rs compares every name and label with what the programs publish,
-# parses every expression, and looks for the heading that each runbook names.
+# parses every expression, and looks for the heading that each runbook names. tests/e2e/alerts.yaml tests when rules fire.
 groups:
 - name: driftkv-clusters
   rules:
@@ -27,6 +27,35 @@ groups:
     annotations:
       summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has not come to its spec for an hour"
       runbook_url: docs/troubleshooting.md#waitingfornodes
+  # The spec asks for Open and TokensOptional. The result has no reason, so that a new one does not restart the wait.
+  - alert: KVClusterNotSecured
+    expr: >-
+      max by (namespace, cluster) (driftkv_operator_cluster_reason{type="Secured",reason!~"Closed|Open|TokensOptional"})
+      unless on (namespace, cluster) driftkv_operator_cluster_nodes{state="desired"} == 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: "The security of {{ $labels.namespace }}/{{ $labels.cluster }} is not as its spec asks; the condition Secured says why"
+      runbook_url: docs/troubleshooting.md#security
+  - alert: KVClusterAtRisk
+    expr: >-
+      max by (namespace, cluster) (driftkv_operator_cluster_condition{type="AtRisk"}) == 1
+      unless on (namespace, cluster) driftkv_operator_cluster_nodes{state="desired"} <= 1
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.cluster }} would lose a quorum with one machine"
+      runbook_url: docs/troubleshooting.md#quorumatrisk
+  # The nodes' metrics cannot tell a region that never linked from one that was given up.
+  - alert: KVClusterNotShared
+    expr: >-
+      max by (namespace, cluster) (driftkv_operator_cluster_reason{type="Shared",reason!~"RegionsCurrent|RegionBehind|RegionGivenUp"})
+      unless on (namespace, cluster) driftkv_operator_cluster_nodes{state="desired"} == 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: "A link of {{ $labels.namespace }}/{{ $labels.cluster }} to another region needs attention; the condition Shared says why"
+      runbook_url: docs/troubleshooting.md#regions
 - name: driftkv-nodes
   rules:
   - alert: DriftkvRequestsFail
@@ -120,8 +149,16 @@ groups:
     annotations:
       summary: "The index of {{ $labels.namespace }}/{{ $labels.pod }} takes more than three quarters of its limit of memory"
       runbook_url: docs/troubleshooting.md#indexfull
+  # A full node has its own alerts. One that keeps falling sick is `recovering` in between.
+  - alert: DriftkvNodeSick
+    expr: max by (namespace, pod) (driftkv_health{state!~"working|disk_full|index_full"}) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} is sick; its metric driftkv_health says how"
+      runbook_url: docs/troubleshooting.md#a-node-is-sick
   - alert: DriftkvNodeNotReady
-    expr: driftkv_ready == 0
+    expr: driftkv_ready == 0 unless on (namespace, pod) driftkv_health{state="working"} == 0
     for: 10m
     labels: {severity: warning}
     annotations:

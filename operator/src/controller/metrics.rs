@@ -44,6 +44,9 @@ pub struct Metrics {
     leader: Gauge,
     nodes: Family<Labels, Gauge>,
     conditions: Family<Labels, Gauge>,
+    reasons: Family<Labels, Gauge>,
+    /// For each series of `conditions`, its one series of `reasons`.
+    shown_reasons: Arc<Mutex<BTreeMap<Labels, Labels>>>,
     success: Family<Labels, Gauge<f64, AtomicU64>>,
     backup_success: Family<Labels, Gauge>,
     backup_failed: Family<Labels, Gauge>,
@@ -61,6 +64,8 @@ impl Default for Metrics {
             leader: Gauge::default(),
             nodes: Family::default(),
             conditions: Family::default(),
+            reasons: Family::default(),
+            shown_reasons: Arc::default(),
             success: Family::default(),
             backup_success: Family::default(),
             backup_failed: Family::default(),
@@ -75,6 +80,7 @@ impl Default for Metrics {
         registry.register("leader", "1 if this process holds the lease", metrics.leader.clone());
         registry.register("cluster_nodes", "Nodes: desired, ready, updated", metrics.nodes.clone());
         registry.register("cluster_condition", "1 if the condition is True", metrics.conditions.clone());
+        registry.register("cluster_reason", "1 for the reason that a condition has", metrics.reasons.clone());
         let success = metrics.success.clone();
         registry.register_with_unit("last_success_timestamp", "When a pass last succeeded", Unit::Seconds, success);
         let (success, due) = (metrics.backup_success.clone(), metrics.backup_due.clone());
@@ -118,14 +124,15 @@ impl Metrics {
             self.nodes.get_or_create(&labels(names, Some(("state", state)))).set(i64::from(count));
         }
         for condition in &status.conditions {
-            let gauge = self.conditions.get_or_create(&labels(names, Some(("type", &condition.type_)))).clone();
-            gauge.set(i64::from(condition.status == "True"));
+            let series = labels(names, Some(("type", &condition.type_)));
+            self.conditions.get_or_create(&series).set(i64::from(condition.status == "True"));
+            self.report_reason(series, &condition.reason);
         }
         if succeeded {
             // A failed pass also lacks the conditions that it could not judge, and their alerts must go on.
             let has_ended = |kind: &&str| status.conditions.iter().all(|condition| condition.type_ != *kind);
             for kind in KVClusterStatus::CONDITIONS.into_iter().filter(has_ended) {
-                self.conditions.remove(&labels(names, Some(("type", kind))));
+                self.forget_condition(names, kind);
             }
             self.success.get_or_create(&labels(names, None)).set(Timestamp::now().as_second() as f64);
         }
@@ -163,11 +170,30 @@ impl Metrics {
             self.nodes.remove(&labels(names, Some(("state", state))));
         }
         for kind in KVClusterStatus::CONDITIONS {
-            self.conditions.remove(&labels(names, Some(("type", kind))));
+            self.forget_condition(names, kind);
         }
         self.success.remove(&labels(names, None));
         for family in [&self.backup_success, &self.backup_failed, &self.backup_due] {
             family.remove(&labels(names, None));
+        }
+    }
+
+    /// Order: the new series comes before the old one goes. A scrape that finds neither would reset an alert.
+    fn report_reason(&self, condition: Labels, reason: &str) {
+        let mut series = condition.clone();
+        series.push(("reason", reason.to_owned()));
+        let mut shown = self.shown_reasons.lock().unwrap_or_else(PoisonError::into_inner);
+        self.reasons.get_or_create(&series).set(1);
+        if let Some(old) = shown.insert(condition, series.clone()).filter(|old| *old != series) {
+            self.reasons.remove(&old);
+        }
+    }
+
+    fn forget_condition(&self, names: &Names, kind: &str) {
+        let condition = labels(names, Some(("type", kind)));
+        self.conditions.remove(&condition);
+        if let Some(series) = self.shown_reasons.lock().unwrap_or_else(PoisonError::into_inner).remove(&condition) {
+            self.reasons.remove(&series);
         }
     }
 
@@ -214,6 +240,17 @@ mod tests {
         }
         metrics.forget_outdated(Instant::now() + FORGET_AFTER);
         assert!(!metrics.page().unwrap().contains("demo"));
+    }
+
+    #[test]
+    fn a_condition_has_only_its_latest_reason() {
+        let (metrics, names) = (Metrics::default(), Names { cluster: "demo".to_owned(), namespace: "db".to_owned() });
+        for reason in [Reason::RegionLinking, Reason::RegionBehind, Reason::RegionBehind] {
+            let conditions = vec![condition(&[], None, SHARED, "False", reason, String::new(), Default::default())];
+            metrics.report(&names, 3, &KVClusterStatus { conditions, ..KVClusterStatus::default() }, true);
+        }
+        let page = metrics.page().unwrap();
+        assert!(page.contains("reason=\"RegionBehind\"} 1") && !page.contains("RegionLinking"), "{page}");
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! The metrics of nodes come from docs/metrics.md, which `node/src/metrics/tests.rs` compares with
 //! the code. Those of the operator come from the page that it serves.
 //! Not here: whether Kubernetes accepts the objects that carry alerts and dashboard
-//! (`control_plane`), and how a panel looks.
+//! (`control_plane`), when an alert fires (`tests/e2e/alerts.yaml`), and how a panel looks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -76,6 +76,7 @@ fn of_operator() -> Families {
     metrics.report(&names, 3, &status, true);
     metrics.report_backups(&names, BackupFigures { last_good: now, has_failed: false, due: now });
     let page = metrics.page().unwrap();
+    let words = format!("{OPERATOR} {TROUBLES} {}", KVClusterStatus::CONDITIONS.join(" "));
     let mut families = Families::new();
     for line in page.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
         let (name, kind) = line.split_once(' ').unwrap();
@@ -83,7 +84,7 @@ fn of_operator() -> Families {
         let samples = page.lines().filter_map(|line| line.strip_prefix(&name)?.strip_prefix('{')?.split_once('}'));
         let labels = samples.flat_map(|(labels, _)| labels.split(',').filter_map(|label| label.split_once('=')));
         let labels = labels.map(|(label, _)| label.to_owned()).collect();
-        families.insert(name, Family { labels, words: OPERATOR.to_owned(), is_histogram: kind == "histogram" });
+        families.insert(name, Family { labels, words: words.clone(), is_histogram: kind == "histogram" });
     }
     families
 }
