@@ -22,6 +22,16 @@ spec:
     databases:
     - {number: 0, bucket: sessions, allow: [Counters, Conditions, Scripts, ManyKeys, PerRegion]}
     - {number: 1, bucket: locks, allow: [Conditions, Scripts]}    # a lock holds in one region only
-  templates:
-    service:                              # kv.eu.example.com leads here, and only America may call
-      spec: {type: LoadBalancer, loadBalancerSourceRanges: [203.0.113.0/24]}
+---
+# kv.eu.example.com leads here, and only America may call. The Service `demo` stays inside Kubernetes, because it also
+# has the Redis port, which the other region does not need.
+apiVersion: v1
+kind: Service
+metadata:
+  name: demo-regions
+spec:
+  type: LoadBalancer
+  loadBalancerSourceRanges: [203.0.113.0/24]
+  selector: {app.kubernetes.io/name: driftkv, driftkv.io/cluster: demo}
+  ports:
+  - {name: client, port: 7400}
