@@ -497,7 +497,7 @@ spec:
                   databases:
                     description: |-
                       The databases that clients can select, 1 to 64. Connections begin in database 0.
-                      The `redis-url` of a user names the first one that it may write, or else the first that it may read.
+                      A new `redis-url` names the first one that its user may write, or else read. It keeps that database.
                     items:
                       description: One database of the Redis API.
                       properties:
@@ -1137,7 +1137,7 @@ spec:
                 type: integer
               chaos:
                 description: |-
-                  The last experiment that the annotation `chaos.driftkv.io/experiment` started.
+                  The last experiment that an annotation of `chaos.driftkv.io` started.
                   Unlike the rest of the status, the operator cannot compute it again if it is lost.
                 nullable: true
                 properties:

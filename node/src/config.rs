@@ -107,6 +107,8 @@ pub struct Config {
     pub request_timeout_ms_max: u32,
     /// How long a replica may be silent before it is suspected and a fallback is asked instead.
     pub replica_timeout_ms: u64,
+    /// How long a member that leaves drains before it is removed.
+    pub drain_delay_ms: u64,
     /// Whether every get asks all N owners at once.
     pub gets_ask_all: bool,
     /// How long a value lives if its put does not say; 0 is for ever.
@@ -200,6 +202,7 @@ impl Config {
             timeout_ms: self.request_timeout_ms,
             timeout_ms_max: self.request_timeout_ms_max,
             replica_timeout_ms: self.replica_timeout_ms,
+            drain_delay_ms: self.drain_delay_ms,
             gets_ask_all: self.gets_ask_all,
             in_flight_max: self.in_flight_max,
             has_shares: self.security_dir.is_some(),

@@ -23,6 +23,7 @@ use driftkv_core::time::Time;
 use driftkv_wire::traceparent::Caller;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::drain::Drain;
 use crate::fairness::{Client, Clients, ReplyReservation, Tenant};
 use crate::metrics::{Metrics, Operation};
 use crate::regions;
@@ -240,6 +241,7 @@ pub struct Handle {
     clients: Clients,
     layout_version: Arc<AtomicU64>,
     health: watch::Sender<Health>,
+    drain: Drain,
     liveness: Liveness,
     syncing: Liveness,
     volume: Volume,
@@ -253,6 +255,7 @@ pub struct Inbox {
     serving: watch::Sender<bool>,
     layout_version: Arc<AtomicU64>,
     health: watch::Sender<Health>,
+    drain: Drain,
     liveness: Liveness,
     syncing: Liveness,
     volume: Volume,
@@ -277,16 +280,28 @@ impl Handle {
             clients: Clients::default(),
             layout_version: Arc::default(),
             health: watch::Sender::default(),
+            drain: Drain::default(),
             liveness: Liveness::default(),
             syncing: Liveness::default(),
             volume: Volume::default(),
             monitor: Monitor::default(),
             metrics: Metrics::default(),
         };
-        let Handle { layout_version, health, liveness, syncing, volume, monitor, metrics, .. } = handle.clone();
+        let Handle { layout_version, health, drain, liveness, syncing, volume, monitor, metrics, .. } = handle.clone();
         (
             handle,
-            Inbox { jobs: inbox, serving: state, layout_version, health, liveness, syncing, volume, monitor, metrics },
+            Inbox {
+                jobs: inbox,
+                serving: state,
+                layout_version,
+                health,
+                drain,
+                liveness,
+                syncing,
+                volume,
+                monitor,
+                metrics,
+            },
         )
     }
 
@@ -365,6 +380,11 @@ impl Handle {
         *self.health.borrow()
     }
 
+    /// Whether the node sends its clients to others.
+    pub fn drain(&self) -> &Drain {
+        &self.drain
+    }
+
     /// How many jobs wait for the engine.
     pub fn queued(&self) -> usize {
         JOBS_MAX - self.jobs.capacity()
@@ -391,9 +411,9 @@ impl Handle {
         self.serving.has_changed().is_ok() && !self.liveness.is_stuck()
     }
 
-    /// Whether this node takes client requests and its disk keeps up with them.
+    /// Whether this node takes client requests, its disk keeps up with them, and it does not drain.
     pub fn is_ready(&self) -> bool {
-        self.is_alive() && !self.syncing.is_stuck() && *self.serving.borrow()
+        self.is_alive() && !self.syncing.is_stuck() && *self.serving.borrow() && !self.drain.is_active()
     }
 
     /// The connections of the client port.

@@ -10,12 +10,14 @@
 //! - `store`: the data directory and the database
 //! - `peers`, `regions`: the streams between nodes, and to other regions
 //! - `api`: the services for clients, peers and operators
+//! - `drain`: when a node sends its clients to others
 //! - `security`: the certificates and rights of a secured node
 //! - `faults`, `metrics`, `traces`: what can be injected into a node and observed of it
 //! - `salvage`: the command that reads out a damaged data directory
 pub mod api;
 pub mod config;
 pub mod connections;
+pub mod drain;
 pub mod driver;
 pub mod fairness;
 pub mod faults;

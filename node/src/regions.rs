@@ -6,6 +6,7 @@
 
 pub(crate) mod frames;
 mod link;
+mod outdated_ca;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -100,7 +101,13 @@ impl Regions {
                     network: self.network.clone(),
                     security: self.security.clone(),
                 };
-                tokio::spawn(link.run(waiting));
+                let watch = outdated_ca::watch(self.security.clone(), name.clone(), other.address.clone());
+                tokio::spawn(async move {
+                    tokio::select! {
+                        () = link.run(waiting) => {}
+                        () = watch => {}
+                    }
+                });
                 Outlet { ends: (regions.name.clone(), other.address.clone()), calls }
             });
         }

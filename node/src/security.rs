@@ -12,7 +12,7 @@ mod reload;
 mod rules;
 mod trust;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -61,6 +61,8 @@ struct Shared {
     report: Mutex<Report>,
     /// The newest last.
     anonymous: Mutex<VecDeque<(IpAddr, u64)>>,
+    /// The regions whose replaced CA this node still trusts.
+    outdated_cas: Mutex<BTreeSet<String>>,
     audit: Audit,
 }
 
@@ -123,6 +125,30 @@ impl Security {
             None => state.rules.mode == Mode::Required,
         };
         let _ = states.wait_for(distrusts).await;
+    }
+
+    /// The hashes of the last tokens that have left this node's files. Peers get them only if they must be members.
+    pub fn revoked(&self) -> Vec<String> {
+        if self.is_required() { self.0.state.borrow().rules.revoked.clone() } else { Vec::new() }
+    }
+
+    /// Refuses the tokens that a peer has dropped, until this node's own files have had time to follow.
+    pub fn suspend(&self, hashes: &[String]) {
+        if self.is_required() && self.0.state.send_if_modified(|state| state.rules.suspend(hashes)) {
+            tracing::warn!("a peer has revoked tokens that this node's files still have; they are refused for now");
+        }
+    }
+
+    /// Notes whether this node trusts a CA that `region` has replaced.
+    pub fn note_region_ca(&self, region: &str, is_outdated: bool) {
+        let mut regions = lock(&self.0.outdated_cas);
+        regions.remove(region);
+        regions.extend(is_outdated.then(|| region.to_owned()));
+    }
+
+    /// What [`Security::note_region_ca`] has noted last.
+    pub fn has_outdated_ca(&self, region: &str) -> bool {
+        lock(&self.0.outdated_cas).contains(region)
     }
 
     /// Counts and logs a handshake that failed.

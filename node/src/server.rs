@@ -45,6 +45,7 @@ use crate::api::startup_gate::StartupGate;
 use crate::api::web::Web;
 use crate::config::Config;
 use crate::connections;
+use crate::drain;
 use crate::driver::{Clock, End, Engine, Handle, Job, Parts};
 use crate::faults::Faults;
 use crate::peers::place::Place;
@@ -315,7 +316,9 @@ impl Services {
         security: Option<Security>,
     ) -> Result<Services, ServeError> {
         let (mut tasks, (closing, closed)) = (JoinSet::new(), watch::channel(false));
-        let health = Health::new(handle.serving(), handle.liveness().clone(), handle.syncing().clone()).await;
+        let health =
+            Health::new(handle.serving(), handle.liveness().clone(), handle.syncing().clone(), handle.drain().clone())
+                .await;
         let described = |service| reflection(service).map_err(|error| ServeError::Serve(error.to_string()));
         let opening = watch::Sender::new(opening::under_way(&Progress::default()));
         let ((kv, gated_kv), (admin, gated_admin)) =
@@ -362,6 +365,7 @@ impl Services {
         identity: Arc<Identity>,
         network: Network,
     ) -> Option<redis::Listener> {
+        tokio::spawn(drain::run(handle.clone(), Arc::clone(&identity)));
         let (scripts, faults) = (redis::Scripts::default(), network.faults.clone());
         let peer =
             PeerServer::new(PeerApi::new(Arc::clone(&identity), faults.clone(), handle.clone(), scripts.clone()))

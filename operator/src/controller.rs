@@ -29,6 +29,7 @@
 //! - `fence` stops the writes of an operator that may have lost its lease.
 //! - `reconcile` is one pass, with the steps above.
 //! - `nodes` speaks with the admin ports of nodes, and `terms` says in which term.
+//! - `health_watch` asks the nodes for their health between passes.
 //! - `reason` lists every reason that a condition or an event can give.
 
 pub mod apply;
@@ -42,6 +43,7 @@ pub mod election;
 pub mod error;
 pub mod events;
 pub mod fence;
+mod health_watch;
 mod invalid;
 pub mod kind;
 pub mod logs;

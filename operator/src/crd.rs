@@ -11,7 +11,7 @@ pub mod snapshot;
 mod status;
 
 pub use backup::{BackupPhase, KVBackup, KVBackupSpec, KVBackupStatus, LABEL_SCHEDULED};
-pub use chaos::{ChaosKill, ChaosPhase, ChaosState, ChaosStatus, ChaosTarget};
+pub use chaos::{CHAOS_PREFIX, ChaosKill, ChaosPhase, ChaosState, ChaosStatus, ChaosTarget};
 pub use regions::RegionStatus;
 pub use status::{Endpoints, KVClusterStatus, NodeStatus, Phase, ZoneSource};
 

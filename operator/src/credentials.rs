@@ -34,7 +34,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::spec::{MaxBytes, SecurityMode, SecuritySpec, UserSpec};
 use certificates::{Authority, Certificate, NodeCertificate};
-pub use redis::{REDIS_URL, RedisEndpoint};
+pub use redis::{REDIS_URL, RedisEndpoint, database_in};
 pub use regions::{Regions, calling_files};
 
 /// The name of the file, or of the key in the Secret, that holds [`ClusterCredentials::to_text`].

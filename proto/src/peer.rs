@@ -6,6 +6,9 @@
 use std::error::Error;
 
 use tonic::transport::Channel;
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
 
 use crate::FRAME_BYTES_MAX;
 use crate::client::Connector;
@@ -15,6 +18,16 @@ use crate::v1::regions_client::RegionsClient;
 
 /// The metadata in which a node names its own region to another one.
 pub const REGION_METADATA: &str = "driftkv-region";
+
+/// The service of `grpc.health.v1` that is SERVING while a node is ready and reaches a quorum.
+pub const QUORUM_SERVICE: &str = "driftkv.quorum";
+
+/// Whether the node with the client port at `address` says that it has its quorum. The caller sets the deadline.
+pub async fn has_quorum(connector: &Connector, address: &str, tls: Option<Tls>) -> bool {
+    let Ok(channel) = connector.channel(address, tls).await else { return false };
+    let answer = HealthClient::new(channel).check(HealthCheckRequest { service: QUORUM_SERVICE.to_owned() }).await;
+    answer.is_ok_and(|answer| answer.get_ref().status() == ServingStatus::Serving)
+}
 
 /// Connects to the peer port at `address` at once. The caller sets the deadline.
 pub async fn dial(

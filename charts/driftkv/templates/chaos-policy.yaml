@@ -20,6 +20,13 @@ spec:
     expression: "has(object.metadata.annotations) && '{{ $key }}' in object.metadata.annotations ? object.metadata.annotations['{{ $key }}'] : ''"
   - name: before
     expression: "oldObject != null && has(oldObject.metadata.annotations) && '{{ $key }}' in oldObject.metadata.annotations ? oldObject.metadata.annotations['{{ $key }}'] : ''"
+  # Removing only some of the short annotations would start the rest anew.
+  - name: keepsShort
+    expression: >-
+      !has(object.metadata.annotations) ||
+      !['latency', 'drop'].exists(name, 'chaos.driftkv.io/' + name in object.metadata.annotations) ||
+      oldObject != null && ['latency', 'drop', 'for', 'experiment'].map(name, 'chaos.driftkv.io/' + name).all(key,
+      object.metadata.?annotations[?key] == oldObject.metadata.?annotations[?key])
   - name: users
     expression: {{ .Values.chaos.admissionPolicy.users | toJson | quote }}
   - name: groups
@@ -27,6 +34,9 @@ spec:
   validations:
   - expression: "variables.wanted == '' || variables.wanted == variables.before || request.userInfo.username in variables.users || request.userInfo.groups.exists(group, group in variables.groups)"
     messageExpression: "'the annotation {{ $key }} may be set or changed only by whom chaos.admissionPolicy names, and ' + request.userInfo.username + ' is not among them; anybody may remove it'"
+    reason: Forbidden
+  - expression: "variables.keepsShort || request.userInfo.username in variables.users || request.userInfo.groups.exists(group, group in variables.groups)"
+    messageExpression: "'the annotations chaos.driftkv.io/latency, drop and for may be set or changed only by whom chaos.admissionPolicy names, and ' + request.userInfo.username + ' is not among them; anybody may remove them all together'"
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

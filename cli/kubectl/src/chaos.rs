@@ -6,6 +6,7 @@
 //! Not here: injecting faults (the operator and the nodes), the meaning of one look
 //! (`chaos/follow.rs`), the text of the status (`status/chaos.rs`).
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use driftkv_commands::args::Output;
@@ -157,9 +158,11 @@ fn say(output: Output, text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Writes the annotation of exactly this KVCluster, or removes it.
+/// Writes the annotation of exactly this KVCluster, or removes it. The short annotations go in either case.
 async fn write(site: &Site, cluster: &Cluster, text: Option<&str>) -> Result<(), Failure> {
-    let metadata = json!({"uid": cluster.text("/metadata/uid"), "annotations": {picture::ANNOTATION: text}});
+    let removed = picture::annotations(cluster).into_iter().map(|name| (name, None));
+    let annotations: BTreeMap<_, _> = removed.chain([(picture::ANNOTATION, text)]).collect();
+    let metadata = json!({"uid": cluster.text("/metadata/uid"), "annotations": annotations});
     patch(site, cluster, Patch::Merge(json!({"metadata": metadata}))).await
 }
 
@@ -252,7 +255,7 @@ fn stopped(output: Output, experiment: &Experiment) -> Result<(), Failure> {
 async fn clear(which: &Which) -> Result<(), Failure> {
     let site = Site::open(which).await?;
     let cluster = Cluster::find(&site, which.cluster.as_deref()).await?;
-    if cluster.text(picture::ANNOTATION_POINTER).is_empty() && follow::is_settled(&cluster) {
+    if picture::annotations(&cluster).is_empty() && follow::is_settled(&cluster) {
         return style::print("no experiment is asked for, and none is under way\n");
     }
     write(&site, &cluster, None).await?;

@@ -159,7 +159,7 @@ fn manifest(
                     Failure::unavailable(format!("VolumeSnapshot {name} is not ready to use")).hint("Try again later.")
                 );
             }
-            _ if args.accept_loss => {}
+            _ if args.accept_loss || snapshot::absentee(copies) == Some(ordinal) => {}
             _ => {
                 let hint = "Put it back, or use another backup. With --accept-loss, the writes that the other copies lack are lost.";
                 return Err(Failure::failed(format!("VolumeSnapshot {name} is missing or has failed")).hint(hint));

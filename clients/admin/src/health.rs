@@ -57,6 +57,13 @@ pub fn findings(status: &StatusReply) -> impl Iterator<Item = Finding<'_>> {
     own.into_iter().flatten().chain(peers).chain(hints)
 }
 
+/// How well a node can work. Releases before 0.5.0 do not say that, but they say whether they are full.
+pub fn health_of(status: &StatusReply) -> Health {
+    let disk = status.disk.as_ref().filter(|disk| disk.is_full).map(|_| Health::DiskFull);
+    let index = status.index.filter(|index| index.is_full).map(|_| Health::IndexFull);
+    disk.or(index).unwrap_or_default().max(status.health())
+}
+
 /// The findings about all `nodes` in their order, each with the name of its node.
 pub fn diagnose<'a>(nodes: &[&'a StatusReply]) -> Vec<(&'a str, Finding<'a>)> {
     let of_node = |status: &'a StatusReply| findings(status).map(move |finding| (status.name.as_str(), finding));

@@ -224,6 +224,16 @@ impl Admin for AdminApi {
         Ok(Response::new(v1::StartAnewReply {}))
     }
 
+    async fn drain(&self, request: Request<v1::DrainRequest>) -> Result<Response<v1::DrainReply>, Status> {
+        self.fence.admit(request.metadata())?;
+        let (me, meant) = (self.about.incarnation, Incarnation(request.get_ref().incarnation));
+        if me != meant {
+            return Err(Status::failed_precondition(format!("this node is {me}, and not {meant}")));
+        }
+        self.handle.drain().advise(request.get_ref().others_serve);
+        Ok(Response::new(v1::DrainReply {}))
+    }
+
     async fn hold(&self, request: Request<v1::HoldRequest>) -> Result<Response<v1::BackupHold>, Status> {
         self.fence.admit(request.metadata())?;
         let v1::HoldRequest { id, for_ms } = request.into_inner();
@@ -244,7 +254,7 @@ impl Admin for AdminApi {
                 let faults = Some(self.faults.status());
                 let disk = self.handle.volume().space().map(|(path, space)| disk(path, space));
                 let (syncs, written) = self.handle.metrics().syncs();
-                Ok(Response::new(v1::StatusReply {
+                let mut reply = v1::StatusReply {
                     displacement: self.identity.place.displacement().filter(|_| status.state == NodeState::Displaced),
                     security: self.identity.security.as_ref().map(Security::status),
                     requests: Some(self.handle.metrics().requests()),
@@ -259,7 +269,11 @@ impl Admin for AdminApi {
                     records_synced: written.records,
                     bytes_synced: written.bytes,
                     ..admin::status(&self.about, *status)
-                }))
+                };
+                for region in &mut reply.regions {
+                    region.has_outdated_ca = self.identity.security.iter().any(|it| it.has_outdated_ca(&region.name));
+                }
+                Ok(Response::new(reply))
             }
             _ => Err(wrong_kind()),
         }

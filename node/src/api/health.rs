@@ -2,13 +2,14 @@
 //! A node is alive while the engine's loop makes progress (`driver/liveness`), in every state. The service ""
 //! and `driftkv.v1.Admin` are then SERVING. A node is ready while core takes requests, so it has a
 //! layout, has passed the rollback fence and is not stopping, and while its disk keeps up with the
-//! syncs. `driftkv.v1.Kv` is then SERVING. A probe of "" therefore never restarts a node that only
-//! waits for its peers or its disk.
+//! syncs. `driftkv.v1.Kv` is then SERVING, unless the node drains (`drain`). A probe of "" therefore never
+//! restarts a node that only waits for its peers or its disk.
 //! `/livez` and `/readyz` give the same two answers (`api/web`).
 //! Not here: when core takes requests, which core decides.
 
 use std::time::Duration;
 
+use driftkv_proto::peer::QUORUM_SERVICE;
 use driftkv_proto::v1::{admin_server, kv_server};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -16,6 +17,7 @@ use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::{HealthReporter, HealthService};
 
+use crate::drain::Drain;
 use crate::driver::Liveness;
 
 /// How often we check that the loop makes progress.
@@ -32,15 +34,17 @@ pub struct Health {
     serving: watch::Receiver<bool>,
     liveness: Liveness,
     syncing: Liveness,
+    drain: Drain,
 }
 
 impl Health {
     /// Follows `serving`, the engine's `liveness` and that of the sync thread (`syncing`) once
     /// [`Health::watch`] runs. Until then, the node is alive but not ready.
-    pub async fn new(serving: watch::Receiver<bool>, liveness: Liveness, syncing: Liveness) -> Health {
-        let health = Health { reporter: HealthReporter::new(), serving, liveness, syncing };
+    pub async fn new(serving: watch::Receiver<bool>, liveness: Liveness, syncing: Liveness, drain: Drain) -> Health {
+        let health = Health { reporter: HealthReporter::new(), serving, liveness, syncing, drain };
         health.report(&ALIVE, true).await;
         health.report(&READY, false).await;
+        health.report(&[QUORUM_SERVICE], false).await;
         health
     }
 
@@ -52,10 +56,15 @@ impl Health {
     /// Reports every change until the engine ends. Then it reports that the node is neither alive
     /// nor ready.
     pub async fn watch(mut self) {
-        let (mut was_alive, mut was_ready) = (true, false);
+        let (mut was_alive, mut was_ready, mut had_quorum) = (true, false, false);
         loop {
             let is_alive = !self.liveness.is_stuck();
-            let is_ready = is_alive && !self.syncing.is_stuck() && *self.serving.borrow_and_update();
+            let is_serving = *self.serving.borrow_and_update();
+            let is_ready = is_alive && is_serving && !self.syncing.is_stuck() && !self.drain.is_active();
+            let has_quorum = is_ready && !self.drain.is_cut_off();
+            if has_quorum != had_quorum {
+                self.report(&[QUORUM_SERVICE], has_quorum).await;
+            }
             if is_alive != was_alive {
                 tracing::warn!(alive = is_alive, "the engine's loop is stuck or turns again");
                 self.report(&ALIVE, is_alive).await;
@@ -63,7 +72,7 @@ impl Health {
             if is_ready != was_ready {
                 self.report(&READY, is_ready).await;
             }
-            (was_alive, was_ready) = (is_alive, is_ready);
+            (was_alive, was_ready, had_quorum) = (is_alive, is_ready, has_quorum);
             if matches!(timeout(LOOK_INTERVAL, self.serving.changed()).await, Ok(Err(_))) {
                 self.report(&READY, false).await;
                 return self.report(&ALIVE, false).await;
@@ -96,14 +105,14 @@ mod tests {
     use tonic_health::pb::health_check_response::ServingStatus;
     use tonic_health::pb::health_client::HealthClient;
 
-    use super::{ALIVE, Health, READY};
+    use super::{ALIVE, Drain, Health, READY};
     use crate::api::loopback::{connect, serve, soon};
     use crate::driver::Liveness;
 
     #[tokio::test]
     async fn ready_follows_the_engine_and_alive_lasts_until_its_end() {
         let (state, serving) = watch::channel(false);
-        let health = Health::new(serving, Liveness::default(), Liveness::default()).await;
+        let health = Health::new(serving, Liveness::default(), Liveness::default(), Drain::default()).await;
         let address = serve(health.service()).await;
         let watching = tokio::spawn(health.watch());
         let mut client = HealthClient::new(connect(&address).await);
@@ -140,7 +149,7 @@ mod tests {
     async fn a_stuck_loop_is_neither_alive_nor_ready_until_it_turns_again() {
         let (_state, serving) = watch::channel(true);
         let liveness = Liveness::stuck();
-        let health = Health::new(serving, liveness.clone(), Liveness::default()).await;
+        let health = Health::new(serving, liveness.clone(), Liveness::default(), Drain::default()).await;
         let address = serve(health.service()).await;
         tokio::spawn(health.watch());
         let mut client = HealthClient::new(connect(&address).await);
@@ -161,7 +170,7 @@ mod tests {
         let (_state, serving) = watch::channel(true);
         let syncing = Liveness::stuck();
         syncing.rest();
-        let health = Health::new(serving, Liveness::default(), syncing.clone()).await;
+        let health = Health::new(serving, Liveness::default(), syncing.clone(), Drain::default()).await;
         let address = serve(health.service()).await;
         tokio::spawn(health.watch());
         let mut client = HealthClient::new(connect(&address).await);

@@ -25,7 +25,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::ORIGIN;
 use axum::http::request::Parts;
-use axum::http::{Method, StatusCode};
+use axum::http::{Method, StatusCode, Version};
 use axum::response::Response;
 use axum::routing::{MethodFilter, on};
 use driftkv_core::config::{ClusterConfig, Mode};
@@ -37,6 +37,7 @@ use super::request_budget::Uploads;
 use super::startup_gate::StartupGate;
 use crate::config::Config;
 use crate::connections::ConnectInfo;
+use crate::drain::Drain;
 use crate::driver::Handle;
 use crate::fairness::{Clients, FairSemaphore};
 use crate::security::{AuthContext, PortKind, Security};
@@ -62,6 +63,7 @@ pub struct HttpApi {
     router: Router,
     head_bytes_max: usize,
     clients: Clients,
+    drain: Drain,
 }
 
 /// What all requests share.
@@ -85,6 +87,7 @@ impl HttpApi {
     ) -> HttpApi {
         let (clients, encodings) =
             (handle.clients().clone(), FairSemaphore::new(ENCODINGS_MAX, usize::MAX, "large replies"));
+        let drain = handle.drain().clone();
         let shared =
             Shared { kv, uploads, encodings, security, hosts: Hosts::new(config, handle), cluster: config.cluster };
         let mut router = Router::new();
@@ -95,7 +98,12 @@ impl HttpApi {
         }
         let router = router.fallback(no_route).method_not_allowed_fallback(no_method).with_state(Arc::new(shared));
         // Each byte of a bucket and a key may take three in a path.
-        HttpApi { router, clients, head_bytes_max: HEAD_BYTES_MORE + 6 * config.cluster.limits.key_bytes_max as usize }
+        HttpApi {
+            router,
+            clients,
+            drain,
+            head_bytes_max: HEAD_BYTES_MORE + 6 * config.cluster.limits.key_bytes_max as usize,
+        }
     }
 
     /// The connections of its port.
@@ -120,6 +128,9 @@ impl Shared {
             let why = "a request has no connection; this is a bug in driftkv";
             return Err(Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "INTERNAL", why));
         };
+        if head.version == Version::HTTP_2 {
+            connection.client.note_http2();
+        }
         // The images and prefetches of a page have no Origin. An address that a person has typed has the site `none`.
         let is_foreign = head.headers.get("sec-fetch-site").is_some_and(|site| site != "none" && site != "same-origin");
         if is_foreign || head.headers.contains_key(ORIGIN) {

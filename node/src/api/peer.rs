@@ -55,6 +55,7 @@ impl PeerApi {
             // This node or a copy of it wants to know who is here.
             Ok(_) if from == self.identity.incarnation() => {}
             Ok(caller) => {
+                self.identity.hear_revocations(&theirs, self.handle.health());
                 // Those who only ask who is here use the background stream.
                 if class == Class::Foreground {
                     self.identity.place.note_call(&theirs);

@@ -159,7 +159,7 @@ mod tests {
     async fn a_port_serves_its_own_service_and_health_and_says_what_it_does_not_serve() {
         let (handle, _inbox) = Handle::new();
         let (_state, serving) = watch::channel(true);
-        let health = Health::new(serving, Liveness::default(), Liveness::default()).await;
+        let health = Health::new(serving, Liveness::default(), Liveness::default(), Default::default()).await;
         let kv = KvApi::new(handle, ClusterConfig::default()).into_service();
         let address = serve(Port::new(kv, health.service(), reflection(kv_server::SERVICE_NAME).unwrap())).await;
         let channel = connect(&address).await;
@@ -177,7 +177,7 @@ mod tests {
     async fn a_port_that_is_full_of_streams_serves_unary_calls_and_takes_a_stream_when_one_has_ended() {
         let (handle, _inbox) = Handle::new();
         let (_state, serving) = watch::channel(true);
-        let health = Health::new(serving, Liveness::default(), Liveness::default()).await;
+        let health = Health::new(serving, Liveness::default(), Liveness::default(), Default::default()).await;
         let kv = KvApi::new(handle, ClusterConfig::default()).into_service();
         let port = Port::new(kv, health.service(), reflection(kv_server::SERVICE_NAME).unwrap());
         let streams = port.streams.clone();

@@ -119,7 +119,7 @@ impl Listener {
             }
         }
         let stopping = watch::Sender::new(false);
-        Listener { task: tokio::spawn(api.serve(socket, connections_max, stopping.clone())), stopping }
+        Listener { task: tokio::spawn(api.serve(socket, connections_max, stopping.subscribe())), stopping }
     }
 
     /// Closes the port, and each connection between two commands. The engine must still serve meanwhile.
@@ -132,8 +132,8 @@ impl Listener {
 }
 
 impl RedisApi {
-    async fn serve(self: Arc<Self>, socket: TcpSocket, connections_max: usize, stopping: watch::Sender<bool>) {
-        let (mut serving, mut stop) = (self.kv.handle.serving(), stopping.subscribe());
+    async fn serve(self: Arc<Self>, socket: TcpSocket, connections_max: usize, mut stop: watch::Receiver<bool>) {
+        let mut serving = self.kv.handle.serving();
         tokio::select! {
             is_serving = async { serving.wait_for(|serves| *serves).await.is_ok() } => if !is_serving { return },
             () = is_set(&mut stop) => return,
@@ -145,13 +145,15 @@ impl RedisApi {
         tracing::info!(port = self.port, "listening for Redis clients");
         let (security, clients) = (self.identity.security.clone(), self.kv.handle.clients().clone());
         let mut accepted = connections::accept(listener, connections_max, security, PortKind::Redis, clients);
-        let mut open = JoinSet::new();
+        let (mut open, mut reconnects) = (JoinSet::new(), self.kv.handle.drain().reconnects());
+        let mut closing = watch::Sender::new(false);
         loop {
             tokio::select! {
                 Some(Ok(stream)) = accepted.next() => {
-                    open.spawn(connection::serve(Arc::clone(&self), stream, stopping.subscribe()));
+                    open.spawn(connection::serve(Arc::clone(&self), stream, closing.subscribe()));
                 }
                 Some(_) = open.join_next() => {}
+                Ok(()) = reconnects.changed() => drop(std::mem::take(&mut closing).send_replace(true)),
                 // A node that has left its cluster sends its clients away too.
                 () = async { drop(serving.wait_for(|serves| !*serves).await) } => break,
                 () = is_set(&mut stop) => break,
@@ -159,7 +161,7 @@ impl RedisApi {
         }
         drop(accepted);
         self.stopping_since.get_or_init(Instant::now);
-        stopping.send_replace(true);
+        closing.send_replace(true);
         while open.join_next().await.is_some() {}
     }
 

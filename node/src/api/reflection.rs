@@ -79,7 +79,7 @@ mod tests {
     #[tokio::test]
     async fn a_port_lists_and_describes_what_it_serves_in_both_versions() {
         let ((handle, _inbox), (_state, serving)) = (Handle::new(), watch::channel(true));
-        let health = Health::new(serving, Liveness::default(), Liveness::default()).await;
+        let health = Health::new(serving, Liveness::default(), Liveness::default(), Default::default()).await;
         let kv = KvApi::new(handle, ClusterConfig::default()).into_service();
         let address = serve(Port::new(kv, health.service(), reflection(kv_server::SERVICE_NAME).unwrap())).await;
         let expected = (vec!["driftkv.v1.Kv".to_owned(), "grpc.health.v1.Health".to_owned()], true);

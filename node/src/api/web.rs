@@ -41,7 +41,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 const NOT_READY: &str = "no client requests are taken now. The node is opening its data, has no layout yet, is \
     waiting for its peers to confirm that its disk is current, or is stopping (`driftkv status` says which). Or its \
-    disk has worked on one sync for too long";
+    disk has worked on one sync for too long, or it is sick or leaving while other nodes serve";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Serves the port for metrics and health.

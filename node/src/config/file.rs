@@ -89,6 +89,7 @@ settings! {
     reap_after: Span,
     pending_keys_max: u32,
     replica_timeout: Span,
+    drain_delay: Span,
     in_flight_max: u32,
     connections_max: u32,
     index_bytes_max: Size<u64>,

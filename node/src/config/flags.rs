@@ -252,6 +252,10 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_REPLICA_TIMEOUT", help_heading = WORK, value_name = "DURATION",
           default_value_t = Span(500))]
     pub replica_timeout: Span,
+    /// How long a node that leaves its cluster is not ready but still serves, so that balancers can notice. The
+    /// default is 12s in a pod of Kubernetes, and 0s elsewhere
+    #[arg(long, env = "DRIFTKV_DRAIN_DELAY", help_heading = WORK, value_name = "DURATION")]
+    pub drain_delay: Option<Span>,
     /// Client requests in flight at a time. More are refused at once
     #[arg(long, env = "DRIFTKV_IN_FLIGHT_MAX", help_heading = WORK, value_name = "REQUESTS",
           default_value_t = 4_096)]

@@ -69,6 +69,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         request_timeout_ms: milliseconds(flags.request_timeout),
         request_timeout_ms_max: milliseconds(flags.request_timeout_max),
         replica_timeout_ms: milliseconds(flags.replica_timeout).into(),
+        drain_delay_ms: flags.drain_delay.map_or_else(default_drain_delay_ms, |span| span.0),
         gets_ask_all: flags.gets_ask_all,
         default_ttl_ms: flags.default_ttl.map_or(0, |ttl| ttl.0),
         reap_after_ms: flags.reap_after.map_or(2 * flags.request_timeout_max.0, |span| span.0),
@@ -201,6 +202,9 @@ impl Problems {
         self.span("--request-timeout", request);
         self.span("--request-timeout-max", request_max);
         self.span("--replica-timeout", flags.replica_timeout);
+        if let Some(span) = flags.drain_delay.filter(|span| span.0 > 0) {
+            self.span("--drain-delay", span);
+        }
         if let Some(span) = flags.region_delay.filter(|span| span.0 > 2_000) {
             self.add(format!(
                 "--region-delay is {span}; allowed is at most 2s, or the other region would count as silent"
@@ -298,4 +302,9 @@ impl Problems {
             self.add(format!("{flag} is {value}; allowed is {} to {}", allowed.start(), allowed.end()));
         }
     }
+}
+
+/// The operator cannot set this, because a new variable in its pods would restart them all.
+fn default_drain_delay_ms() -> u64 {
+    if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() { 12_000 } else { 0 }
 }

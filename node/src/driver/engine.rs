@@ -24,6 +24,7 @@ use super::sync::{Sync, die};
 use super::watchdog::Watchdog;
 use super::watchers::Watchers;
 use super::{Budget, Clock, Inbox, Job, Liveness, Outcome, ReplyTo};
+use crate::drain::Drain;
 use crate::faults::Faults;
 use crate::metrics::{Metrics, Operation, Stage};
 use crate::peers::Peers;
@@ -99,6 +100,7 @@ pub struct Engine {
     serving: watch::Sender<bool>,
     layout_version: Arc<AtomicU64>,
     health: watch::Sender<Health>,
+    drain: Drain,
     liveness: Liveness,
     volume: Volume,
     index_bytes_max: u64,
@@ -137,7 +139,7 @@ impl Engine {
     pub fn start(parts: Parts) -> Result<Engine, StoreError> {
         let Parts { node, store, mut syncer, clock, inbox, peers, regions, faults, spans, index_bytes_max, quotas } =
             parts;
-        let Inbox { jobs, serving, layout_version, health, liveness, syncing, volume, monitor, metrics } = inbox;
+        let Inbox { jobs, serving, layout_version, health, drain, liveness, syncing, volume, monitor, metrics } = inbox;
         let no_thread = |error| StoreError(format!("cannot start the threads of the store: {error}"));
         let watchdog = Watchdog::start(liveness.clone(), syncing.clone()).map_err(no_thread)?;
         syncing.work();
@@ -156,6 +158,7 @@ impl Engine {
             serving,
             layout_version,
             health,
+            drain,
             liveness,
             volume,
             index_bytes_max,
@@ -412,6 +415,7 @@ impl Engine {
         // Order: this comes before the replies, which would otherwise name the version before their own.
         self.layout_version.store(self.node.layout().map_or(0, |layout| layout.version), Ordering::Relaxed);
         self.health.send_if_modified(|health| std::mem::replace(health, self.node.health()) != *health);
+        self.drain.follow(self.node.should_drain(), self.node.health());
         let now = Instant::now();
         for effect in effects {
             match effect {

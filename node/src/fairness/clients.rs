@@ -43,9 +43,10 @@ enum Reason {
     Stalled,
     Memory,
     Revoked,
+    Draining,
 }
 
-const REASONS: [&str; 4] = ["no_room", "stalled", "memory", "revoked"];
+const REASONS: [&str; 5] = ["no_room", "stalled", "memory", "revoked", "draining"];
 
 /// The connections of a port. Clones share them.
 #[derive(Clone, Debug)]
@@ -82,6 +83,8 @@ struct Connection {
     user: OnceLock<UserName>,
     cut: mpsc::Sender<()>,
     is_closed: AtomicBool,
+    /// Whether it has called the HTTP API over HTTP/2.
+    is_http2: AtomicBool,
     /// The bytes of replies that it has not read.
     replies: AtomicUsize,
     /// How many of its calls read nothing now, and about how many bytes it has sent them since.
@@ -143,7 +146,7 @@ impl Clients {
         open.next += 1;
         let (port, number, progress_ms, valid_ms) =
             (self.clone(), open.next, self.now_ms().into(), self.now_ms().into());
-        let (user, is_closed, replies, blocked, requests, large_replies) = Default::default();
+        let (user, is_closed, is_http2, replies, blocked, requests, large_replies) = Default::default();
         let client = Client(Arc::new(Connection {
             port,
             number,
@@ -151,6 +154,7 @@ impl Clients {
             user,
             cut,
             is_closed,
+            is_http2,
             replies,
             blocked,
             requests,
@@ -174,6 +178,14 @@ impl Clients {
             } else if now_ms.saturating_sub(client.0.valid_ms.load(Relaxed)) > REVOKED_MS {
                 open.cut(&client, Reason::Revoked);
             }
+        }
+    }
+
+    /// Drops the HTTP/2 connections of the HTTP API. Their server has no way to end only some of them gently.
+    pub fn close_http2(&self) {
+        let mut open = lock(&self.0.open);
+        for client in Vec::from_iter(open.clients.values().filter(|it| it.0.is_http2.load(Relaxed)).cloned()) {
+            open.cut(&client, Reason::Draining);
         }
     }
 
@@ -285,6 +297,11 @@ impl Client {
     pub fn cut_for_memory(&self) -> io::Error {
         lock(&self.0.port.0.open).cut(self, Reason::Memory);
         io::ErrorKind::ConnectionAborted.into()
+    }
+
+    /// It calls the HTTP API over HTTP/2.
+    pub fn note_http2(&self) {
+        self.0.is_http2.store(true, Relaxed);
     }
 
     /// The connection has ended.

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
+use driftkv_core::effect::Health;
 use driftkv_core::feature::LEVEL;
 use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Process};
 use driftkv_core::layout::{Layout, Member};
@@ -164,7 +165,15 @@ impl Identity {
             to: to.0,
             refusal,
             level: LEVEL,
+            revoked: self.security.as_ref().map(Security::revoked).unwrap_or_default(),
         }
+    }
+
+    /// Takes the revocations in an accepted handshake if this node was away, and so may have missed them.
+    /// Any other node trusts its own files more than those of a peer.
+    pub fn hear_revocations(&self, theirs: &Handshake, own_health: Health) {
+        let was_away = matches!(own_health, Health::CutOff | Health::InMinority | Health::Recovering);
+        self.security.iter().filter(|_| was_away).for_each(|security| security.suspend(&theirs.revoked));
     }
 
     /// Judges the other side's half of a handshake.

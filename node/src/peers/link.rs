@@ -148,6 +148,7 @@ impl Link {
         if callee.incarnation != self.peer {
             return Err(format!("incarnation {} answers at this address, not {}", callee.incarnation, self.peer));
         }
+        self.identity.hear_revocations(&theirs, self.handle.health());
         Ok(callee)
     }
 

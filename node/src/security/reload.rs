@@ -98,6 +98,7 @@ impl Reloader {
             quotas: watch::Sender::new(rules::quotas(&access)),
             report: Mutex::default(),
             anonymous: Mutex::default(),
+            outdated_cas: Mutex::default(),
             audit: Default::default(),
         };
         Ok(Reloader {

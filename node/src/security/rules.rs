@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use driftkv_core::quota::{Quota, UserQuota};
 use driftkv_proto::security::folder::ACCESS;
@@ -13,6 +14,10 @@ use ring::hmac;
 
 /// A shorter key for page tokens could be guessed.
 const PAGE_KEY_BYTES_MIN: usize = 32;
+/// How many revoked tokens are remembered for peers that return.
+const REVOKED_MAX: usize = 256;
+/// Kubernetes updates the files of a pod well within this time. After it, only the files count.
+const SUSPENSION: Duration = Duration::from_secs(600);
 
 pub(super) struct Rules {
     pub(super) mode: Mode,
@@ -20,6 +25,10 @@ pub(super) struct Rules {
     pub(super) has_admin: bool,
     pub(super) page_key: hmac::Key,
     holders: HashMap<String, Holder>,
+    /// The hashes of the tokens that earlier rules had, the newest first.
+    pub(super) revoked: Vec<String>,
+    /// Until when a token is refused because a peer has revoked it.
+    suspended: HashMap<String, Instant>,
 }
 
 /// Whose a token is.
@@ -73,7 +82,12 @@ impl Rules {
                 holders.insert(token.sha256.clone(), holder);
             }
         }
+        let known = before.iter().flat_map(|before| before.holders.keys().chain(&before.revoked));
+        let mut suspended = before.map(|before| before.suspended.clone()).unwrap_or_default();
+        suspended.retain(|hash, _| holders.contains_key(hash));
         Rules {
+            revoked: known.filter(|hash| !holders.contains_key(*hash)).take(REVOKED_MAX).cloned().collect(),
+            suspended,
             mode: access.mode,
             user_count: access.users.len(),
             has_admin: !admins.is_empty(),
@@ -83,7 +97,15 @@ impl Rules {
     }
 
     pub(super) fn holder(&self, hash: &str) -> Option<Holder> {
-        self.holders.get(hash).cloned()
+        let is_suspended = self.suspended.get(hash).is_some_and(|until| Instant::now() < *until);
+        self.holders.get(hash).filter(|_| !is_suspended).cloned()
+    }
+
+    /// Returns whether any of these tokens was valid until now.
+    pub(super) fn suspend(&mut self, hashes: &[String]) -> bool {
+        let valid: Vec<&String> = hashes.iter().filter(|hash| self.holder(hash).is_some()).collect();
+        self.suspended.extend(valid.iter().map(|hash| ((*hash).clone(), Instant::now() + SUSPENSION)));
+        !valid.is_empty()
     }
 
     pub(super) fn uses(&self) -> Vec<v1::TokenUse> {

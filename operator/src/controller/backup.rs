@@ -167,7 +167,7 @@ async fn advance(
         step.message = format!("waits, because a node does not take the hold: {error}");
     }
     if !step.take.is_empty() {
-        take(client, inputs, backup, &step.take).await?;
+        take(client, inputs, backup, &step).await?;
     }
     if step.reason == Reason::BackupTaken && backup.needs_hold() {
         snapshots::note_stage(client, &inputs.names.namespace, &snapshots, Stage::Taken).await?;
@@ -179,14 +179,16 @@ async fn advance(
     Ok((step, snapshots))
 }
 
-async fn take(client: &Client, inputs: &Inputs<'_>, backup: &Asked<'_>, ordinals: &[u32]) -> Result<(), Error> {
+async fn take(client: &Client, inputs: &Inputs<'_>, backup: &Asked<'_>, step: &BackupPlan) -> Result<(), Error> {
     let claims = match all_claims(client, &inputs.names.namespace).await {
         Err(Error::Forbidden { .. }) => Vec::new(),
         claims => claims?,
     };
     let class = inputs.cluster.spec.storage.snapshot_class_name.as_ref();
-    for ordinal in ordinals {
-        let metadata = recorded::metadata(inputs, &claims, backup.name, backup.hold, *ordinal);
+    for ordinal in &step.take {
+        let mut metadata = recorded::metadata(inputs, &claims, backup.name, backup.hold, *ordinal);
+        let absentee = step.absentee.map(|absentee| (snapshot::ABSENTEE.to_owned(), absentee.to_string()));
+        metadata.annotations.get_or_insert_default().extend(absentee);
         snapshots::take(client, metadata, &inputs.names.claim(*ordinal), class).await?;
     }
     Ok(())

@@ -20,11 +20,11 @@ use super::events::{NewEvent, transitions};
 use super::names::{ANNOTATION_EXPERIMENT, ANNOTATION_PAUSED, LABEL_CHAOS, Names, pause};
 use super::nodes::{FaultsError, NodeAdmin};
 use super::observe::at;
-use super::plan::chaos::{Act, ChaosPlan, NodeView, SOON, Scene, plan};
+use super::plan::chaos::{Act, ChaosPlan, NodeView, SOON, Scene, plan_annotated};
 use super::plan::with_chaos;
 use super::reason::Reason;
 use super::status::write_status;
-use crate::crd::KVCluster;
+use crate::crd::{CHAOS_PREFIX, KVCluster};
 
 /// How many times one pass looks at the nodes: to record, to inject, to see the effect, and two
 /// more in reserve.
@@ -45,10 +45,11 @@ pub async fn pass(
     let names = Names::new(cluster);
     let mut refusals = BTreeMap::new();
     for _ in 0..LOOKS_MAX {
-        if !is_in_play(cluster) {
-            return Ok(None);
-        }
-        let (view, addresses) = look(context, admin, &names, cluster).await?;
+        let (view, addresses) = match is_in_play(cluster) {
+            true => look(context, admin, &names, cluster).await?,
+            // The status may still speak of an annotation that is gone.
+            false => Default::default(),
+        };
         let next = with_scene(context, cluster, &names, &view, &refusals).await?;
         record(context, &names, cluster, &next, done).await?;
         if next.acts.is_empty() && next.again != Some(SOON) {
@@ -62,7 +63,11 @@ pub async fn pass(
 /// Whether the annotation asks for an experiment, or one is still under way.
 fn is_in_play(cluster: &KVCluster) -> bool {
     let recorded = cluster.status.as_ref().and_then(|status| status.chaos.as_ref());
-    cluster.annotations().contains_key(ANNOTATION_EXPERIMENT) || recorded.is_some_and(|chaos| !chaos.is_settled())
+    is_annotated(cluster) || recorded.is_some_and(|chaos| !chaos.is_settled())
+}
+
+fn is_annotated(cluster: &KVCluster) -> bool {
+    cluster.annotations().keys().any(|name| name.starts_with(CHAOS_PREFIX))
 }
 
 /// The nodes by name, with what they report about faults, and the addresses of their admin ports.
@@ -127,9 +132,9 @@ async fn with_scene(
     let annotation = cluster.annotations().get(ANNOTATION_EXPERIMENT).map(String::as_str);
     let recorded = cluster.status.as_ref().and_then(|status| status.chaos.as_ref());
     // Ending an experiment needs no opt-in.
-    let missing = if annotation.is_some() { missing(context, cluster, names).await? } else { Vec::new() };
+    let missing = if is_annotated(cluster) { missing(context, cluster, names).await? } else { Vec::new() };
     let members: Vec<String> = (0..cluster.spec.replicas).map(|ordinal| names.node(ordinal)).collect();
-    Ok(plan(&Scene {
+    let scene = Scene {
         annotation,
         recorded,
         missing: &missing,
@@ -138,7 +143,8 @@ async fn with_scene(
         nodes,
         refusals,
         now: context.clock.now(),
-    }))
+    };
+    Ok(plan_annotated(&scene, cluster.annotations()))
 }
 
 /// Names everything that is missing for an experiment, each with what to do.

@@ -11,8 +11,9 @@ use tokio::sync::watch;
 use super::clock::Clock;
 use super::drains::Drains;
 use super::election::Term;
+use super::health_watch::HealthWatch;
 use super::metrics::Metrics;
-use super::names::MANAGER;
+use super::names::{MANAGER, Names};
 use super::newest::Newest;
 use super::nodes::NodeAdmin;
 use super::placements::Placements;
@@ -51,6 +52,8 @@ pub struct Context {
     pub(super) placements: Placements,
     /// How far the regions that are being given up have drained.
     pub(super) drains: Drains,
+    /// The nodes whose health is watched between passes.
+    pub(super) health_watch: HealthWatch,
     /// How many passes failed in a row, by the UID of the KVCluster.
     failures: Mutex<BTreeMap<String, u32>>,
 }
@@ -77,8 +80,15 @@ impl Context {
             terms,
             placements,
             drains: Drains::default(),
+            health_watch: HealthWatch::default(),
             failures,
         }
+    }
+
+    /// Stops reporting and watching a cluster that is gone.
+    pub(super) fn forget(&self, names: &Names) {
+        self.metrics.forget(names);
+        self.health_watch.forget(names);
     }
 
     /// Counts one more failure of this object. Returns how many there were in a row.

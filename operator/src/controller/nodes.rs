@@ -14,9 +14,9 @@ use std::time::Duration;
 use driftkv_admin::{AdminEndpoint, Error, ask_within};
 use driftkv_client::{AdminAs, Caller, Connector, Credentials, TERM_METADATA};
 use driftkv_proto::v1::{
-    ApplyFaultsRequest, BootstrapReply, BootstrapRequest, ClearFaultsRequest, EditLayoutReply, EditLayoutRequest,
-    FaultStatus, GetFaultsRequest, GetLayoutRequest, HoldRequest, Layout, LeadRequest, MeetRequest, RestoreRequest,
-    StartAnewRequest, StatusReply, StatusRequest,
+    ApplyFaultsRequest, BootstrapReply, BootstrapRequest, ClearFaultsRequest, DrainRequest, EditLayoutReply,
+    EditLayoutRequest, FaultStatus, GetFaultsRequest, GetLayoutRequest, HoldRequest, Layout, LeadRequest, MeetRequest,
+    RestoreRequest, StartAnewRequest, StatusReply, StatusRequest,
 };
 use tonic::{Code, Response, Status};
 
@@ -115,6 +115,8 @@ pub trait NodeAdmin: Send + Sync {
     async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError>;
     /// Tells the node where members have moved to. It refuses while their originals answer.
     async fn meet(&self, address: &str, request: MeetRequest) -> Result<(), NodeError>;
+    /// Tells a node that is cut off whether others serve.
+    async fn drain(&self, address: &str, request: DrainRequest) -> Result<(), NodeError>;
     /// Begins or ends the hold of a backup at this node.
     async fn hold(&self, address: &str, request: HoldRequest) -> Result<(), NodeError>;
     /// Makes a cluster of nodes that run on the copies of a backup. Sending it again is harmless.
@@ -274,6 +276,11 @@ impl NodeAdmin for Grpc {
             let request = request.clone();
             async move { admin.meet(request).await }
         };
+        Ok(self.ask(address, self.speaker.term.get(), ask).await.map(drop)?)
+    }
+
+    async fn drain(&self, address: &str, request: DrainRequest) -> Result<(), NodeError> {
+        let ask = |mut admin: AdminAs| async move { admin.drain(request).await };
         Ok(self.ask(address, self.speaker.term.get(), ask).await.map(drop)?)
     }
 

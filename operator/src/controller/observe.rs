@@ -14,9 +14,10 @@ mod volumes;
 use std::collections::BTreeMap;
 
 use driftkv_admin::NodeState;
+use driftkv_admin::health::health_of;
 use driftkv_admin::regions::GiveUp;
 use driftkv_proto::ADMIN_PORT;
-use driftkv_proto::v1::{Layout, StatusReply};
+use driftkv_proto::v1::{Health, Layout, StatusReply};
 use futures_util::future::{join_all, try_join_all};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{Api, DynamicObject, ListParams};
@@ -112,6 +113,22 @@ impl Observed {
     /// The object of this kind and name, if it exists.
     pub fn object(&self, kind: Kind, name: &str) -> Option<&Found> {
         self.objects.iter().find(|found| found.kind == kind && found.name == name)
+    }
+
+    /// What keeps the node of this pod from taking writes, although it runs. Every rule of the operator goes by this.
+    ///
+    /// A minority with its quorum takes writes. A stall counts once it has lasted long enough to fail the probe.
+    pub fn sickness(&self, ordinal: u32) -> Option<Health> {
+        if self.silent.get(&ordinal).is_some_and(|why| why.contains(Health::STALLED_ERROR)) {
+            return self.pods.get(&ordinal).filter(|pod| !pod.is_ready).map(|_| Health::Stalled);
+        }
+        let node = self.nodes.get(&ordinal).filter(|node| node.state() == NodeState::Serving)?;
+        Some(health_of(node)).filter(|health| *health > Health::InMinority)
+    }
+
+    /// Whether this pod counts towards the quorum of a write.
+    pub fn works(&self, pod: &PodView) -> bool {
+        pod.is_ready && !pod.is_deleting && self.sickness(pod.ordinal).is_none()
     }
 }
 

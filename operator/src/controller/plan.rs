@@ -20,6 +20,7 @@
 //! The layout also changes if a pod moves to another zone (`zones`), or all nodes have new addresses (`moved`).
 //! `regions` tells it of other regions, and gives them up.
 
+mod absentee;
 pub mod authorship;
 mod available;
 pub mod backup;
@@ -268,6 +269,7 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
         _ if step.is_some() => MOVING,
         _ if rezone.is_some() || (rollout == Rollout::Done && volumes::growing(inputs).is_some()) => REFUSED,
         (None, Formation::Formed) if matches!(rollout, Rollout::Done) && is_written && is_calm(&status) => SETTLED,
+        (None, Formation::Formed) if rollout == Rollout::Done && is_written && is_degraded(&status) => REFUSED,
         _ if is_written && drift.is_set_held && inputs.observed.pods.is_empty() => REFUSED,
         _ => MOVING,
     };
@@ -328,6 +330,11 @@ impl Plan {
             requeue,
         }
     }
+}
+
+/// Whether something is wrong that may last for days. A pod or a node that recovers causes a pass.
+fn is_degraded(status: &KVClusterStatus) -> bool {
+    status.conditions.iter().any(|condition| condition.type_ == "Degraded" && condition.status == "True")
 }
 
 /// Whether all nodes are ready and no hints are left, so that nothing is expected to change by

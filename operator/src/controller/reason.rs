@@ -90,8 +90,10 @@ reasons! {
     DiskFull,
     /// The index of a node has nearly reached its limit of memory, so it refuses new keys.
     IndexFull,
-    /// All pods are ready, but a node reaches too few others for a quorum.
+    /// All nodes run, but one reaches too few others for a quorum.
     NodeCutOff,
+    /// The disk of a node ends no sync in time.
+    DiskStalled,
     /// A node lacks the disk or the memory to convert the data of an earlier release. Nothing was changed.
     CannotConvert,
     /// Deleted or expired keys wait for their turn to be removed.
@@ -171,6 +173,8 @@ reasons! {
     RegionBehind,
     /// No node reports on another region.
     RegionUnknown,
+    /// All regions are current, but this one still trusts a CA that another has replaced.
+    RegionCaOutdated,
     /// All regions have all but the latest writes of each other.
     RegionsCurrent,
     /// An object was created.

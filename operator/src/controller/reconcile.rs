@@ -73,7 +73,7 @@ async fn read(object: &Guarded, context: &Context) -> Result<Option<Guarded>, Er
             context.placements.forget(uid);
             context.drains.forget(uid);
             let [cluster, namespace] = [&meta.name, &meta.namespace].map(|text| text.clone().unwrap_or_default());
-            context.metrics.forget(&Names { cluster, namespace });
+            context.forget(&Names { cluster, namespace });
         }
     }
     Ok(read)
@@ -195,6 +195,7 @@ async fn pass(
         Err(error) => return failed(before.clone(), error),
     };
     let inputs = Inputs { cluster, names, wanted: &wanted, observed: &observed, now: context.clock.now() };
+    context.health_watch.remember(&inputs, &ready.admin);
     let mut plan = plan::plan(&inputs);
     let objections = match review(client, &inputs, &plan).await {
         Ok(objections) => objections,

@@ -25,7 +25,7 @@ use super::reason::Reason;
 use crate::crd::KVCluster;
 use crate::spec::{KVClusterSpec, Optional};
 
-pub use config::{config_name, config_text};
+pub use config::{config_name, config_text, has_database};
 pub use folder::{FOLDER, has_folder};
 
 /// An object as it should be.
@@ -67,8 +67,8 @@ pub struct Shape {
     pub founders: u32,
     /// Whether pods are being removed whose nodes hold nothing.
     pub is_shedding: bool,
-    /// Whether a replacement still lacks data. Its pod is ready, but it is no whole copy.
-    pub is_healing: bool,
+    /// Whether no ready pod may be evicted, because one of them is sick or still lacks data.
+    pub forbids_evictions: bool,
     /// Whether pods mount the folder with certificates and rights. They keep it for a while after the spec has
     /// turned off security for the cluster.
     pub has_folder: bool,
@@ -84,7 +84,7 @@ impl Shape {
 
     /// The shape of a new, unsecured cluster.
     pub fn new(pods: u32) -> Shape {
-        Shape { pods, founders: pods, is_shedding: false, is_healing: false, has_folder: false, backup_id: None }
+        Shape { pods, founders: pods, is_shedding: false, forbids_evictions: false, has_folder: false, backup_id: None }
     }
 }
 
@@ -119,7 +119,7 @@ pub fn draft(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<(
             body = plain;
         }
         if kind == Kind::PodDisruptionBudget {
-            network::settle_budget(&mut body, &templates.pod_disruption_budget, shape.is_healing);
+            network::settle_budget(&mut body, &templates.pod_disruption_budget, shape.forbids_evictions);
         }
         if kind == Kind::NetworkPolicy && cluster.spec.redis.is_some() {
             network::admit_redis_clients(&mut body);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all, try_join_all};
-use futures_util::{StreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service, ServiceAccount};
@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use super::backup::alone;
 use super::context::{Context, Guarded};
 use super::error::{Error, call};
+use super::health_watch;
 use super::names::{LABEL_CLUSTER, MANAGER, Names};
 use super::reconcile::{on_error, reconcile};
 use crate::crd::KVBackup;
@@ -131,14 +132,15 @@ async fn watch_one(context: Arc<Context>, scope: Option<&str>, mut stop: watch::
     let asked = stream::unfold(context.backup_asked.subscribe(), async |mut asked| {
         asked.changed().await.ok().map(|()| ((), asked))
     });
-    let metrics = &context.metrics.clone();
+    let controller = controller.reconcile_on(health_changes(Arc::clone(&context), scope.map(str::to_owned)));
+    let shared = &Arc::clone(&context);
     let passes = controller.reconcile_all_on(asked).graceful_shutdown_on(stopped).run(reconcile, on_error, context);
     passes
         .for_each(|outcome| async move {
             match outcome {
                 // A deleted KVCluster gets no pass. This comes when its objects go, or when its next pass is due.
                 Err(controller::Error::ObjectNotFound(gone)) => {
-                    metrics.forget(&Names { cluster: gone.name, namespace: gone.namespace.unwrap_or_default() });
+                    shared.forget(&Names { cluster: gone.name, namespace: gone.namespace.unwrap_or_default() });
                 }
                 Err(error @ controller::Error::QueueError(_)) => tracing::warn!(%error, "a watch failed; trying again"),
                 // `on_error` has already logged the errors of passes.
@@ -146,6 +148,16 @@ async fn watch_one(context: Arc<Context>, scope: Option<&str>, mut stop: watch::
             }
         })
         .await;
+}
+
+/// The clusters in which the health of a node has changed since their last pass.
+fn health_changes(context: Arc<Context>, scope: Option<String>) -> impl Stream<Item = ObjectRef<Guarded>> + Send {
+    let polls = stream::unfold((context, scope), |(context, scope)| async move {
+        tokio::time::sleep(health_watch::INTERVAL).await;
+        let changed = context.health_watch.poll(scope.as_deref()).await;
+        Some((stream::iter(changed), (context, scope)))
+    });
+    polls.flatten().map(|names| ObjectRef::new(&names.cluster).within(&names.namespace))
 }
 
 /// Triggers a pass when an object of a cluster changes.

@@ -12,6 +12,7 @@
 
 pub(super) mod annotation;
 mod decision;
+mod redis;
 mod regions;
 pub(super) mod secrets;
 mod seen;
@@ -25,7 +26,7 @@ use std::time::Duration;
 
 use driftkv_proto::security::folder::{CERTIFICATE, Files};
 use driftkv_proto::security::region_user;
-use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, REDIS_PORT};
+use driftkv_proto::{ADMIN_PORT, CLIENT_PORT};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Secret;
@@ -41,7 +42,7 @@ use super::plan::{MOVING, condition};
 use super::reason::Reason;
 use super::token::{self, Securing};
 use crate::crd::{KVCluster, KVClusterStatus, Phase};
-use crate::credentials::{ClusterCredentials, KEYS_FILE, RedisEndpoint};
+use crate::credentials::{ClusterCredentials, KEYS_FILE, REDIS_URL};
 use crate::spec::{SecurityMode, UserSpec};
 use decision::{Decision, Stored};
 use secrets::{Secrets, Write};
@@ -280,8 +281,7 @@ impl Step<'_> {
         credentials: &ClusterCredentials,
         known: BTreeSet<String>,
     ) -> (Vec<Write>, BTreeSet<String>) {
-        let redis = RedisEndpoint { port: REDIS_PORT, databases: self.cluster.spec.databases() };
-        let mut files = credentials.user_files_with_redis(&self.names.client_host(), CLIENT_PORT, redis);
+        let mut files = credentials.user_files(&self.names.client_host(), CLIENT_PORT);
         files.extend(credentials.region_files().into_iter().map(|(region, files)| (region_user(&region), files)));
         let present: BTreeSet<String> = decision::users(credentials).into_iter().map(|user| user.name).collect();
         let all: Vec<String> = files.keys().chain(known.difference(&present)).cloned().collect();
@@ -290,8 +290,12 @@ impl Step<'_> {
         let found: Vec<_> = stream::iter(all).map(read).buffered(READS_MAX).collect().await;
         let (mut writes, mut former) = (Vec::new(), BTreeSet::new());
         for (found, user) in found {
-            let write = found.and_then(|found| match files.get(&user) {
-                Some(files) => self.secrets.change_user(&user, found.as_ref(), files),
+            let write = found.and_then(|found| match files.get_mut(&user) {
+                Some(files) => {
+                    let url = self.redis_url(credentials, &user, found.as_ref());
+                    files.0.extend(url.map(|url| (REDIS_URL.to_owned(), url)));
+                    self.secrets.change_user(&user, found.as_ref(), files)
+                }
                 None => Ok(self.secrets.removal(found)),
             });
             if !present.contains(&user) && !matches!(write, Ok(None)) {

@@ -17,8 +17,10 @@ pub const GROUP: &str = "snapshot.storage.k8s.io";
 pub const LABEL_BACKUP: &str = "driftkv.io/backup";
 /// The label with the name of the cluster.
 pub const LABEL_CLUSTER: &str = "driftkv.io/cluster";
-/// The annotation that says how many snapshots the whole backup has.
+/// The annotation that says how many members the cluster had.
 pub const NODES: &str = "driftkv.io/nodes";
+/// The annotation with the ordinal of the member that the backup was made without.
+pub const ABSENTEE: &str = "driftkv.io/without";
 /// The annotation with the id of the cluster's data.
 pub const CLUSTER_ID: &str = "driftkv.io/cluster-id";
 /// The annotation with the id of the hold, in hexadecimal. It tells backups of one name apart.
@@ -56,6 +58,8 @@ pub struct Snapshot {
     pub created_at: Timestamp,
     /// The number of nodes in its backup.
     pub nodes: Option<u32>,
+    /// The ordinal of the one among them that has no snapshot, because it was away.
+    pub absentee: Option<u32>,
     /// The name of its cluster.
     pub cluster: Option<String>,
     /// The id of that cluster's data.
@@ -154,6 +158,7 @@ pub fn view(object: &DynamicObject) -> Snapshot {
         uid: object.uid().unwrap_or_default(),
         created_at: object.creation_timestamp().map(|time| time.0).unwrap_or_default(),
         nodes: noted(NODES).and_then(|nodes| nodes.parse().ok()),
+        absentee: noted(ABSENTEE).and_then(|ordinal| ordinal.parse().ok()),
         cluster: object.labels().get(LABEL_CLUSTER).cloned(),
         cluster_id: noted(CLUSTER_ID).map(str::to_owned),
         hold: noted(HOLD).and_then(|hold| u64::from_str_radix(hold, 16).ok()),
@@ -170,11 +175,18 @@ pub fn view(object: &DynamicObject) -> Snapshot {
     }
 }
 
+/// The ordinal of the member that this backup was made without.
+pub fn absentee(snapshots: &Snapshots) -> Option<u32> {
+    snapshots.values().next()?.absentee
+}
+
 /// Whether these are all snapshots of one backup, taken in time and ready to use.
 pub fn is_whole(snapshots: &Snapshots) -> bool {
-    let Some((first, nodes)) = snapshots.get(&0).and_then(|first| Some((first, first.nodes?))) else { return false };
+    let Some((first, nodes)) = snapshots.values().next().and_then(|first| Some((first, first.nodes?))) else {
+        return false;
+    };
     let fits = |it: &Snapshot| it.is_ready && !it.is_late && (it.hold, &it.cluster) == (first.hold, &first.cluster);
-    (0..nodes).all(|ordinal| snapshots.get(&ordinal).is_some_and(fits))
+    (0..nodes).all(|ordinal| first.absentee == Some(ordinal) || snapshots.get(&ordinal).is_some_and(fits))
 }
 
 /// The size that volumes need instead of `size`, as `storage.size` can say it.

@@ -80,7 +80,7 @@ pub struct KVClusterStatus {
     /// It is absent while the cluster is unsecured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_generation: Option<u32>,
-    /// The last experiment that the annotation `chaos.driftkv.io/experiment` started.
+    /// The last experiment that an annotation of `chaos.driftkv.io` started.
     /// Unlike the rest of the status, the operator cannot compute it again if it is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chaos: Option<ChaosStatus>,

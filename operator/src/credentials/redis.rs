@@ -1,12 +1,9 @@
 //! The URL with which a user's Redis client connects.
 //! Invariant: it has the same token as the user's file `token`, so it follows every rotation.
 
-use std::collections::BTreeMap;
-
 use driftkv_proto::security::Right;
-use driftkv_proto::security::folder::Files;
 
-use super::{ClusterCredentials, Holder};
+use super::ClusterCredentials;
 use crate::spec::DatabaseSpec;
 
 /// The name of the file with the URL.
@@ -22,27 +19,26 @@ pub struct RedisEndpoint<'a> {
 }
 
 impl ClusterCredentials {
-    /// Like [`ClusterCredentials::user_files`], with a URL for each user that has a right to some database.
-    pub fn user_files_with_redis(&self, host: &str, port: u16, redis: RedisEndpoint<'_>) -> BTreeMap<String, Files> {
-        let mut all = self.user_files(host, port);
-        for user in &self.users {
-            if let Some((files, url)) = all.get_mut(&user.name).zip(url(user, host, redis)) {
-                files.0.insert(REDIS_URL.to_owned(), url);
-            }
-        }
-        all
+    /// The URL of `user`, if it has a token and a right to some database.
+    ///
+    /// It names the first of the `preferred` databases that the user may read, so that no application is moved away
+    /// from its data. Without one, the order of the manifest decides.
+    pub fn redis_url(&self, user: &str, host: &str, redis: RedisEndpoint<'_>, preferred: &[u32]) -> Option<String> {
+        let user = self.users.iter().find(|holder| holder.name == user)?;
+        let rights = &user.for_nodes();
+        let with = |right| redis.databases.iter().filter(move |it| rights.may(right, it.bucket.as_bytes()));
+        let usable: Vec<u32> = with(Right::Write).chain(with(Right::Read)).map(|database| database.number).collect();
+        let number = preferred.iter().find(|number| usable.contains(number)).or(usable.first())?;
+        let token = user.tokens.get(&user.given?)?;
+        let host = if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host.to_owned() };
+        // Names have only a-z, 0-9 and -, and tokens only hexadecimal digits, so neither needs an escape.
+        Some(format!("rediss://{}:{token}@{host}:{}/{number}", user.name, redis.port))
     }
 }
 
-/// The order of the manifest chooses the database, so a new one with a lower number moves no application.
-fn url(user: &Holder, host: &str, redis: RedisEndpoint<'_>) -> Option<String> {
-    let rights = user.for_nodes();
-    let first = |right| redis.databases.iter().find(|database| rights.may(right, database.bucket.as_bytes()));
-    let database = first(Right::Write).or_else(|| first(Right::Read))?;
-    let token = user.tokens.get(&user.given?)?;
-    let host = if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host.to_owned() };
-    // Names have only a-z, 0-9 and -, and tokens only hexadecimal digits, so neither needs an escape.
-    Some(format!("rediss://{}:{token}@{host}:{}/{}", user.name, redis.port, database.number))
+/// The number of the database that `url` names.
+pub fn database_in(url: &str) -> Option<u32> {
+    url.trim().rsplit_once('/')?.1.parse().ok()
 }
 
 #[cfg(test)]
@@ -52,7 +48,7 @@ mod tests {
     use driftkv_proto::security::folder::TOKEN;
     use serde_json::{Value, from_value, json};
 
-    use super::{ClusterCredentials, DatabaseSpec, REDIS_URL, RedisEndpoint};
+    use super::{ClusterCredentials, DatabaseSpec, RedisEndpoint};
 
     fn next(last: Option<&ClusterCredentials>, users: Value) -> ClusterCredentials {
         ClusterCredentials::next(last, &from_value(json!({"users": users})).unwrap(), &[], 1_800_000_000, &[]).unwrap()
@@ -62,8 +58,8 @@ mod tests {
     fn url(credentials: &ClusterCredentials, user: &str, host: &str) -> Option<String> {
         let database = |(number, bucket): (u32, &str)| DatabaseSpec { number, bucket: bucket.into(), allow: vec![] };
         let databases = [(5, "limits"), (0, "sessions")].map(database);
-        let all = credentials.user_files_with_redis(host, 7400, RedisEndpoint { port: 6379, databases: &databases });
-        Some(all[user].get(REDIS_URL)?.replace(all[user].get(TOKEN).unwrap(), "TOKEN"))
+        let url = credentials.redis_url(user, host, RedisEndpoint { port: 6379, databases: &databases }, &[])?;
+        Some(url.replace(credentials.user_files(host, 7400)[user].get(TOKEN).unwrap(), "TOKEN"))
     }
 
     #[test]

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "crd", derive(KubeSchema))]
 pub struct RedisSpec {
     /// The databases that clients can select, 1 to 64. Connections begin in database 0.
-    /// The `redis-url` of a user names the first one that it may write, or else the first that it may read.
+    /// A new `redis-url` names the first one that its user may write, or else read. It keeps that database.
     #[cfg_attr(
         feature = "crd",
         // The cost of the rule grows with the square of the length, and the API server limits that cost.

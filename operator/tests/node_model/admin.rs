@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use driftkv_operator::controller::nodes::{FaultsError, NodeAdmin, NodeError, Speaker};
 use driftkv_proto::v1::{
-    BootstrapReply, BootstrapRequest, EditLayoutReply, EditLayoutRequest, FaultStatus, HoldRequest, Layout,
-    LeadRequest, MeetRequest, RestoreRequest, StatusReply,
+    BootstrapReply, BootstrapRequest, DrainRequest, EditLayoutReply, EditLayoutRequest, FaultStatus, HoldRequest,
+    Layout, LeadRequest, MeetRequest, RestoreRequest, StatusReply,
 };
 
-use super::{Answer, NodeModel};
+use super::{Answer, NodeModel, Process};
 
 /// What lies between the operator and the nodes.
 #[tonic::async_trait]
@@ -39,6 +39,20 @@ impl<N: Network> Admin<N> {
             network.at(address, act)
         };
         network.ask(question, address, answer).await
+    }
+
+    async fn ask_about_faults(
+        &self,
+        address: &str,
+        act: impl FnOnce(&mut Process) + Send,
+    ) -> Result<FaultStatus, FaultsError> {
+        assert_eq!(self.0.at(address, |nodes, _| Ok(nodes.has_experiment)), Ok(true), "nobody asked for an experiment");
+        let now_ms = self.0.now_ms();
+        let answer = self.ask("faults", address, |nodes, pod| {
+            act(nodes.processes.get_mut(pod).unwrap());
+            Ok(nodes.processes[pod].faults(now_ms))
+        });
+        answer.await.map_err(|error| FaultsError::Silent(error.0))
     }
 }
 
@@ -89,16 +103,20 @@ impl<N: Network> NodeAdmin for Admin<N> {
         panic!("no cluster here has moved")
     }
 
+    async fn drain(&self, _: &str, _: DrainRequest) -> Answer<()> {
+        panic!("no node is cut off where the operator runs its watches")
+    }
+
     async fn faults(&self, address: &str) -> Result<FaultStatus, FaultsError> {
-        assert_eq!(self.0.at(address, |nodes, _| Ok(nodes.has_experiment)), Ok(true), "nobody asked for an experiment");
-        Err(FaultsError::Refused("no node here allows faults".to_owned()))
+        self.ask_about_faults(address, |_| {}).await
     }
 
-    async fn apply_faults(&self, address: &str, _: &str, _: u64) -> Result<FaultStatus, FaultsError> {
-        self.faults(address).await
+    async fn apply_faults(&self, address: &str, text: &str, left_ms: u64) -> Result<FaultStatus, FaultsError> {
+        let until_ms = self.0.now_ms() + left_ms;
+        self.ask_about_faults(address, |process| process.inject(text, until_ms)).await
     }
 
-    async fn clear_faults(&self, address: &str, _: &str) -> Result<(), FaultsError> {
-        self.faults(address).await.map(drop)
+    async fn clear_faults(&self, address: &str, id: &str) -> Result<(), FaultsError> {
+        self.ask_about_faults(address, |process| process.clear(id)).await.map(drop)
     }
 }

@@ -4,11 +4,11 @@
 //! finishes an interrupted bootstrap.
 
 use driftkv_proto::v1::{
-    BackupHold, BootstrapReply, BootstrapRequest, Duty, EditLayoutReply, EditLayoutRequest, FormerMember, HoldRequest,
-    Layout, Member, RestoreRequest, SlotMove,
+    BackupHold, BootstrapReply, BootstrapRequest, Duty, EditLayoutReply, EditLayoutRequest, FormerMember, Health,
+    HoldRequest, Layout, Member, RestoreRequest, SlotMove,
 };
 
-use super::{Answer, Disk, NodeModel, ensure, stem};
+use super::{Answer, Disk, NodeModel, ensure, regions, stem};
 
 /// How many steps a move takes.
 const MOVE_STEPS: u32 = 2;
@@ -25,7 +25,10 @@ impl NodeModel {
             disk.is_retired = disk.state() != "serving";
         }
         for pod in &pods {
-            let layout = self.layout(pod);
+            let mut layout = self.layout(pod);
+            if can_move && self.health(pod) != Health::CutOff && regions::link(&mut layout) {
+                layout = next(layout);
+            }
             self.spread(pod, &layout);
             if can_move && layout.slots_left > 0 && layout.members[0].name == *pod {
                 self.move_partitions(pod, layout);
@@ -48,7 +51,8 @@ impl NodeModel {
         let old = self.layout(pod);
         ensure(old.version == request.expected_version, "another change came first")?;
         let layout = edited(old.clone(), request);
-        let is_change = (&layout.members, &layout.leaving) != (&old.members, &old.leaving);
+        let is_change =
+            (&layout.members, &layout.leaving, &layout.regions) != (&old.members, &old.leaving, &old.regions);
         let mut lost = old.members.iter().filter(|member| request.lost.contains(&member.incarnation));
         let are_replaced = lost.all(|member| self.processes.contains_key(&member.name) && !self.is_up(member));
         let are_empty = request.newcomers.iter().all(|new| self.disk(&new.name).layout.is_none());
@@ -84,8 +88,9 @@ impl NodeModel {
         let is_sound = is_whole != request.accept_loss && (is_whole || self.may_accept_loss);
         self.require(is_sound, format!("a restore is wrong about its loss: {request:?}"))?;
         ensure(copies.iter().all(|copy| copy.hold != 0 && copy.hold == copies[0].hold), "the copies lack one hold")?;
+        let slots_left = if is_whole { layout.slots_left } else { MOVE_STEPS };
         let members = request.members.iter().filter_map(|node| node.member.clone()).collect();
-        self.spread(pod, &next(Layout { members, ..layout }));
+        self.spread(pod, &next(Layout { members, slots_left, regions: None, ..layout }));
         Ok(())
     }
 
@@ -117,6 +122,9 @@ impl NodeModel {
     /// Gives `layout` to the running nodes that it names, in the cluster of the pod `from`.
     fn spread(&mut self, from: &str, layout: &Layout) {
         for pod in self.running(stem(from)) {
+            if [from, &pod].iter().any(|end| self.health(end) == Health::CutOff) {
+                continue;
+            }
             let disk = self.disk_mut(&pod);
             let is_newer = layout.version > disk.layout.as_ref().map_or(1, |own| own.version);
             if is_newer && (disk.is_member_of(layout) || disk.has_left(layout)) {
@@ -137,6 +145,7 @@ fn edited(mut layout: Layout, request: &EditLayoutRequest) -> Layout {
             layout.slots_left = MOVE_STEPS;
         }
     }
+    layout.regions = request.regions.clone().or(layout.regions);
     dismiss(&mut layout, &request.lost, true);
     for new in &request.newcomers {
         layout.members.push(new.clone());

@@ -4,7 +4,9 @@
 //! Not here: pods, TLS and calls that fail, which each suite adds.
 
 mod admin;
+mod faults;
 mod layouts;
+mod regions;
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,8 @@ use driftkv_proto::PEER_PORT;
 use driftkv_proto::security::folder::{ACCESS, Files};
 use driftkv_proto::security::{Access, Mode};
 use driftkv_proto::v1::{
-    BackupHold, HintStatus, Layout, Member, MoveStatus, PeerStatus, SecurityStatus, StartedWith, StatusReply, TokenUse,
+    BackupHold, DiskStatus, Health, HintStatus, Layout, Member, MoveStatus, PeerStatus, SecurityStatus, StartedWith,
+    StatusReply, TokenUse,
 };
 
 pub use admin::{Admin, Network};
@@ -31,6 +34,8 @@ pub struct NodeModel {
     pub may_accept_loss: bool,
     /// Whether a user of the suite has asked for an experiment. Only then may the operator ask about faults.
     pub has_experiment: bool,
+    /// The pod whose node runs, but is full or cut off.
+    pub sick: Option<(String, Health)>,
     /// The requests that the operator should never have sent. The suite takes them after each call.
     pub breaches: Vec<String>,
 }
@@ -58,6 +63,8 @@ pub struct Process {
     pub mount: Mount,
     /// Whether it has compared its data with the others, and nobody owes it hints.
     pub is_synced: bool,
+    /// When each experiment ends, by its id.
+    pub experiments: BTreeMap<String, u64>,
 }
 
 /// The Secrets that one pod has mounted.
@@ -118,7 +125,12 @@ impl NodeModel {
     }
 
     pub fn start(&mut self, pod: &str, volume: &str, mount: Mount) {
-        let process = Process { volume: volume.to_owned(), mount: Mount::default(), is_synced: false };
+        let process = Process {
+            volume: volume.to_owned(),
+            mount: Mount::default(),
+            is_synced: false,
+            experiments: BTreeMap::new(),
+        };
         self.processes.insert(pod.to_owned(), process);
         self.disk_mut(pod).boot += 1;
         self.mount(pod, mount);
@@ -148,13 +160,19 @@ impl NodeModel {
         self.processes.keys().filter(|pod| stem(pod) == cluster).cloned().collect()
     }
 
-    /// Whether the readiness probe of the pod would succeed.
+    pub fn health(&self, pod: &str) -> Health {
+        self.sick.as_ref().filter(|(sick, _)| sick == pod && self.serves(pod)).map_or(Health::Working, |it| it.1)
+    }
+
+    /// Whether the node takes requests.
     pub fn serves(&self, pod: &str) -> bool {
         self.processes.contains_key(pod) && self.disk(pod).state() == "serving"
     }
 
     fn is_up(&self, member: &Member) -> bool {
-        self.processes.contains_key(&member.name) && self.disk(&member.name).incarnation == member.incarnation
+        self.processes.contains_key(&member.name)
+            && self.disk(&member.name).incarnation == member.incarnation
+            && self.health(&member.name) != Health::CutOff
     }
 
     fn layout(&self, pod: &str) -> Layout {
@@ -178,6 +196,9 @@ impl NodeModel {
             name: pod.to_owned(),
             version: "test".to_owned(),
             boot: disk.boot,
+            health: self.health(pod).into(),
+            disk: Some(DiskStatus { is_full: self.health(pod) == Health::DiskFull, ..DiskStatus::default() }),
+            regions: regions::statuses(&layout),
             cluster_id: layout.cluster_id,
             layout_version: layout.version,
             state: disk.state().to_owned(),
@@ -193,7 +214,7 @@ impl NodeModel {
     }
 
     fn peer(&self, pod: &str, member: &Member) -> PeerStatus {
-        let is_up = self.is_up(member);
+        let is_up = self.is_up(member) && self.health(pod) != Health::CutOff;
         PeerStatus {
             incarnation: member.incarnation,
             name: member.name.clone(),

@@ -37,6 +37,7 @@ fn answer(world: &mut World, request: &Parts, body: Value) -> Result<String, Sta
         form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
     let mut scratch = (query.contains_key("dryRun") || !body["dryRun"].is_null()).then(|| world.clone());
     let (world, kind) = (scratch.as_mut().unwrap_or(world), parts[0]);
+    world.writes += u64::from(request.method != "GET");
     let found = world.get(kind, parts.get(1).copied().unwrap_or(name(&body)));
     let is_apply = request.headers.get("content-type").is_some_and(|kind| kind == "application/apply-patch+yaml");
     let object = match (request.method.as_str(), parts.len(), found) {

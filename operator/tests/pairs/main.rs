@@ -8,7 +8,7 @@
 //! Reading order:
 //! - `operations` are what people do, and `run` plays two of them until the cluster has converged.
 //! - `scenes` are single stories that no pair tells.
-//! - `rules` says what must hold on the way and in the end.
+//! - `rules` says what must hold on the way and in the end, and `sickness` what must hold beside a sick pod.
 //! - `world` is the state of the model, and `api` its API server.
 //! - `workloads` and `storage` play the controllers and the storage driver.
 //! - `node_model` plays the nodes, and `nodes` connects them to the world.
@@ -24,6 +24,7 @@ mod operations;
 mod rules;
 mod run;
 mod scenes;
+mod sickness;
 mod storage;
 mod workloads;
 mod world;
@@ -52,7 +53,7 @@ async fn pairs_of(first: Operation) {
             None => fate == Fate::ALL[lot % Fate::ALL.len()],
             Some(chosen) => is_named(chosen, case, 3),
         };
-        if !is_chosen {
+        if !is_chosen || (first.is_sickness() && second.is_sickness()) {
             continue;
         }
         let key = (start, fate.fails());
@@ -103,6 +104,13 @@ pairs! {
     anything_can_interrupt_closing: Close,
     anything_can_interrupt_opening: Open,
     anything_can_interrupt_a_rotation: Rotate,
+    anything_can_interrupt_an_experiment: Experiment,
+    anything_can_interrupt_a_new_database: Redis,
+    anything_can_interrupt_linking: Link,
+    anything_can_happen_beside_a_pending_pod: Pending,
+    anything_can_happen_beside_a_crashing_pod: Crashing,
+    anything_can_happen_beside_a_full_node: Full,
+    anything_can_happen_beside_a_cut_off_node: CutOff,
 }
 
 /// Each of these has shown a fault, so it runs whatever the seed chooses.
@@ -127,4 +135,9 @@ regressions! {
     a_restore_ends_before_its_cluster_shrinks: Restore Fails Shrink 4, seed 1;
     a_move_releases_the_volume_of_a_node_that_leaves: Move Succeeds Shrink 4, seed 1;
     the_closed_claim_of_a_node_that_has_left_is_named: Shrink TakenBack Open 5, seed 1;
+    a_revocation_does_not_wait_for_a_sick_pod: Crashing Succeeds Rotate 1, seed 1;
+    a_full_node_that_stays_ready_stops_evictions: Full Fails Backup 1, seed 1;
+    the_operator_rests_after_an_experiment: Experiment Succeeds Backup 0, seed 1;
+    a_url_waits_for_its_database: Pending Succeeds Redis 1, seed 1;
+    retention_keeps_the_last_backup_with_all_members: Crashing Succeeds Retention 1, seed 1;
 }

@@ -3,11 +3,12 @@
 use driftkv_operator::spec::API_VERSION;
 use serde_json::{Value, json};
 
+use crate::sickness::Sickness;
 use crate::storage::CLASSES;
 use crate::workloads::BROKEN;
 use crate::world::{
-    BACKUPS, CLAIMS, CLUSTERS, Outage, PODS, SETS, SNAPSHOTS, World, condition, is_deleting, list, name, number, stem,
-    text,
+    BACKUPS, CLAIMS, CLUSTERS, Outage, PODS, SECRETS, SETS, SNAPSHOTS, World, condition, is_deleting, list, name,
+    number, stem, text,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +25,13 @@ pub enum Operation {
     Close,
     Open,
     Rotate,
+    Experiment,
+    Redis,
+    Link,
+    Pending,
+    Crashing,
+    Full,
+    CutOff,
 }
 
 /// One thing that a person does to the KVCluster that an operation is about.
@@ -36,6 +44,10 @@ pub enum Action {
     Mode(&'static str),
     ConsentToMove,
     LoseVolume,
+    RotateAdminToken,
+    /// Sets and removes annotations that ask for faults.
+    Chaos(Value),
+    Sick(Option<Sickness>),
     Create(&'static str, Value),
     DeleteBackup(String),
     DeleteCluster(String),
@@ -56,14 +68,14 @@ pub fn manifest(kind: &str, name: &str, spec: &Value) -> Value {
 
 /// The KVCluster that `kubectl driftkv restore` would create.
 pub fn restored(world: &World, backup: &str, cluster: &str) -> Value {
-    let snapshot = world.get(SNAPSHOTS, &format!("{backup}-0")).unwrap();
+    let snapshot = world.all(SNAPSHOTS).into_iter().find(|it| stem(name(it)) == backup).unwrap();
     let mut spec: Value = serde_json::from_str(text(&snapshot["metadata"]["annotations"]["driftkv.io/spec"])).unwrap();
     spec["restoreFrom"] = json!(backup);
     manifest("KVCluster", cluster, &spec)
 }
 
 impl Operation {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 19] = [
         Self::Rollout,
         Self::Grow,
         Self::Shrink,
@@ -76,15 +88,28 @@ impl Operation {
         Self::Close,
         Self::Open,
         Self::Rotate,
+        Self::Experiment,
+        Self::Redis,
+        Self::Link,
+        Self::Pending,
+        Self::Crashing,
+        Self::Full,
+        Self::CutOff,
     ];
 
-    /// What makes it fail. A rollout fails by its image instead.
+    pub fn is_sickness(self) -> bool {
+        matches!(self, Self::Pending | Self::Crashing | Self::Full | Self::CutOff)
+    }
+
+    /// What makes it fail. A rollout and an experiment fail by their values instead, and a sick node fails to drain.
     pub fn outage(self, seed: u64) -> Option<Outage> {
         let of_snapshots = |turn: u64| [Outage::SnapshotClass, Outage::Snapshots, Outage::Uploads][turn as usize % 3];
         Some(match self {
-            Self::Rollout => return None,
-            Self::Grow | Self::Restore => Outage::Scheduling,
-            Self::Shrink => Outage::Moves,
+            Self::Rollout | Self::Experiment | Self::Pending | Self::Crashing | Self::Full | Self::CutOff => {
+                return None;
+            }
+            Self::Grow | Self::Restore | Self::Redis => Outage::Scheduling,
+            Self::Shrink | Self::Link => Outage::Moves,
             Self::Replace | Self::Move => Outage::Provisioning,
             Self::Backup => of_snapshots(seed),
             Self::Retention => of_snapshots(seed + 1),
@@ -129,18 +154,58 @@ impl Operation {
             Self::Open => (mode("Disabled"), mode("Required")),
             Self::Rotate => {
                 let (old, next) = (&spec["security"], number(&spec["security"]["caGeneration"]) + 1);
-                let users = json!([{"name": "app", "tokens": [next]}, {"name": label, "tokens": [1]}]);
+                let users = [users(next), vec![json!({"name": label, "tokens": [1]})]].concat();
                 let older_manifest = set("security", json!({"users": old["users"]})).0;
-                (set("security", json!({"caGeneration": next, "users": users})).0, older_manifest)
+                let newer_manifest = set("security", json!({"caGeneration": next, "users": users})).0;
+                ([newer_manifest, vec![Action::RotateAdminToken]].concat(), older_manifest)
+            }
+            Self::Experiment => experiment(label, fails),
+            Self::Redis => {
+                let old = list(&spec["redis"]["databases"]);
+                let new = json!({"number": old.len() + 1, "bucket": format!("cache-{label}"), "allow": []});
+                set("redis", json!({"databases": ([&[new], old].concat())}))
+            }
+            Self::Link => link(),
+            Self::Pending | Self::Crashing | Self::Full | Self::CutOff => {
+                let sickness =
+                    Sickness { pod: format!("{cluster}-{}", world.draw(label, 3)), kind: self, drains: !fails };
+                (vec![Action::Sick(Some(sickness))], vec![Action::Sick(None)])
             }
         };
         let finally = match self {
             Self::Rollout if fails => set("image", json!(label)).0,
             Self::Sleep => set("asleep", Value::Null).0,
+            _ if self.is_sickness() => undo.clone(),
             _ => Vec::new(),
         };
         Script { cluster: cluster.to_owned(), actions, undo, finally }
     }
+}
+
+/// The users that every cluster has. `cache` has a right only to the databases that are added later.
+pub fn users(token: u64) -> Vec<Value> {
+    vec![
+        json!({"name": "app", "write": ["*"], "tokens": [token]}),
+        json!({"name": "cache", "write": ["cache*"], "tokens": [1]}),
+    ]
+}
+
+/// The first one uses the short annotations. They stay when it has ended, as they do with people.
+fn experiment(label: &str, fails: bool) -> (Vec<Action>, Vec<Action>) {
+    let (name, value) = match label {
+        "first" => ("chaos.driftkv.io/latency", if fails { "slow" } else { "100ms" }),
+        _ => ("chaos.driftkv.io/experiment", "{for: 20s, faults: [{kind: delay, from: '*', to: '*', mean: 5ms}]}"),
+    };
+    let duration = (label == "first").then_some("20s");
+    let [set, removed] =
+        [json!({name: value, "chaos.driftkv.io/for": duration}), json!({name: null, "chaos.driftkv.io/for": null})];
+    (vec![Action::Chaos(set)], vec![Action::Chaos(removed)])
+}
+
+fn link() -> (Vec<Action>, Vec<Action>) {
+    let linked = json!({"region": "eu", "regions": [{"name": "us", "address": "us:7400"}],
+        "buckets": [{"name": "carts", "regions": ["us"]}]});
+    (vec![Action::Spec(linked)], vec![Action::Spec(json!({"regions": null, "buckets": null}))])
 }
 
 impl World {
@@ -161,7 +226,16 @@ impl World {
                 let annotations = json!({"driftkv.io/replace-volumes": object["spec"]["storage"]["className"]});
                 self.merge(CLUSTERS, cluster, &json!({"metadata": {"annotations": annotations}}));
             }
-            Action::LoseVolume if !self.can_lose_a_volume(&object) => return false,
+            Action::RotateAdminToken => {
+                let patch = json!({"metadata": {"annotations": {"driftkv.io/rotate": self.version.to_string()}}});
+                self.merge(SECRETS, &format!("{cluster}-admin"), &patch);
+            }
+            Action::Chaos(annotations) => {
+                self.nodes.has_experiment = true;
+                self.merge(CLUSTERS, cluster, &json!({"metadata": {"annotations": annotations}}));
+            }
+            Action::Sick(sickness) => self.set_sickness(sickness.clone()),
+            Action::LoseVolume if self.sickness.is_some() || !self.can_lose_a_volume(&object) => return false,
             Action::LoseVolume => {
                 self.delete(CLAIMS, &format!("data-{cluster}-1"));
                 self.delete(PODS, &format!("{cluster}-1"));

@@ -1,9 +1,9 @@
 //! What the manual promises, judged by what is in the model and not by what the operator believes.
 //! Not here: that a completed backup can be restored, which `run` finds out by restoring it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use driftkv_operator::credentials::{ClusterCredentials, KEYS_FILE};
+use driftkv_operator::credentials::{ClusterCredentials, KEYS_FILE, REDIS_URL, database_in};
 use serde_json::{Value, json};
 
 use crate::node_model::access;
@@ -21,6 +21,8 @@ pub struct Memory {
     /// The hashes of the tokens that are valid, and of all that ever were.
     tokens: BTreeSet<String>,
     tokens_ever: BTreeSet<String>,
+    /// The database in the URL of each user's Secret.
+    databases: BTreeMap<String, u32>,
 }
 
 impl World {
@@ -47,7 +49,12 @@ impl World {
         let is_restoring =
             |it: &Value| it["spec"]["restoreFrom"] == backup && number(&it["status"]["layoutVersion"]) == 0;
         let is_scheduled = |backup: &str| self.memory.scheduled.contains(backup);
-        let is_successor = |it: &Value| name(it) > backup && is_scheduled(name(it)) && holds(it, "Ready");
+        let is_successor = |it: &Value| {
+            name(it) > backup
+                && is_scheduled(name(it))
+                && holds(it, "Ready")
+                && (!self.lacks_member(name(it)) || self.lacks_member(backup))
+        };
         if !is_scheduled(backup) {
             Some("a person has asked for that backup")
         } else if self.all(CLUSTERS).iter().any(|cluster| is_restoring(cluster)) {
@@ -57,9 +64,15 @@ impl World {
         }
     }
 
+    pub fn lacks_member(&self, backup: &str) -> bool {
+        self.get(BACKUPS, backup).is_some_and(|backup| {
+            backup["status"]["clusterSpec"]["replicas"] != list(&backup["status"]["snapshots"]).len()
+        })
+    }
+
     /// Whether this pod serves, while another member does not or lacks the data of a lost volume.
     fn is_needed(&self, pod: &str) -> bool {
-        let serves = |pod: &str| self.get(PODS, pod).is_some_and(|pod| !is_deleting(&pod)) && self.nodes.serves(pod);
+        let serves = |pod: &str| self.works(pod);
         serves(pod)
             && self.nodes.disk(pod).layout.as_ref().is_some_and(|layout| {
                 let mut others = layout.members.iter().filter(|member| member.name != pod);
@@ -78,6 +91,7 @@ impl World {
         if holds(&object, "Secured") {
             self.require(self.is_secured(&object), || format!("{cluster} is Secured, but its nodes are not"));
         }
+        self.judge_urls(cluster);
         let is_asleep = object["status"]["phase"] == "Asleep";
         self.require(!(is_asleep && holds(&object, "Scheduled")), || {
             format!("{cluster} promises backups in its sleep")
@@ -89,6 +103,25 @@ impl World {
         self.require(!is_revived, || "a revoked token is valid again".to_owned());
         self.memory.tokens_ever.extend(tokens.clone());
         self.memory.tokens = tokens;
+    }
+
+    /// A `redis-url` names a database that all nodes have, and keeps it for as long as the spec does.
+    fn judge_urls(&mut self, cluster: &str) {
+        let spec = self.get(CLUSTERS, cluster).unwrap()["spec"]["redis"]["databases"].clone();
+        for secret in ["app", "cache"].map(|user| format!("{cluster}-user-{user}")) {
+            let (files, before) = (self.secret(&secret), self.memory.databases.remove(&secret));
+            let Some(now) = files.map(|files| files.get(REDIS_URL).and_then(database_in)) else { continue };
+            let before = before.filter(|number| list(&spec).iter().any(|it| it["number"] == *number));
+            self.require(before.is_none() || before == now, || format!("{secret} went from {before:?} to {now:?}"));
+            let Some(number) = now else { continue };
+            for pod in self.nodes.running(cluster).iter().filter_map(|pod| self.get(PODS, pod)).collect::<Vec<_>>() {
+                let config = self.get("configmaps", text(&pod["spec"]["volumes"][0]["configMap"]["name"]));
+                let has_it =
+                    config.is_none_or(|it| text(&it["data"]["node.yaml"]).contains(&format!("number: {number},")));
+                self.require(has_it, || format!("{secret} names database {number}, which {} lacks", name(&pod)));
+            }
+            self.memory.databases.insert(secret, number);
+        }
     }
 
     fn unlike_spec(&self, cluster: &Value) -> Option<String> {
@@ -114,7 +147,7 @@ impl World {
         })
     }
 
-    fn is_secured(&self, cluster: &Value) -> bool {
+    pub fn is_secured(&self, cluster: &Value) -> bool {
         let (spec, secret) = (&cluster["spec"]["security"], self.secret(&format!("{}-keys", name(cluster))).unwrap());
         let keys = ClusterCredentials::from_text(secret.get(KEYS_FILE).unwrap()).unwrap();
         let wanted = list(&spec["users"]).iter().map(|user| json!([user["name"], user["tokens"]]));
@@ -130,6 +163,7 @@ impl World {
 
     /// Judges a world in which nothing has moved for a while. Each cause that is known here must be named first.
     pub fn judge_standstill(&mut self) {
+        self.judge_sickness();
         for claim in self.all(CLAIMS).iter().filter(|claim| is_deleting(claim)) {
             let cluster = self.get(CLUSTERS, stem(name(claim)).trim_start_matches("data-"));
             let finalizer = finalizers(claim).into_iter().find(|finalizer| *finalizer != POD_PROTECTION);
@@ -169,11 +203,22 @@ impl World {
         };
         let is_kept = |it: &Value| it["spec"]["cluster"] == name(cluster) && self.memory.scheduled.contains(name(it));
         let kept = self.all(BACKUPS).iter().filter(|backup| is_kept(backup) && holds(backup, "Ready")).count();
+        let newest = self.all(BACKUPS).into_iter().rfind(|backup| is_kept(backup) && holds(backup, "Ready"));
+        let kept = kept - usize::from(newest.is_some_and(|newest| self.lacks_member(name(&newest))));
         let is_retained = cluster["spec"]["backups"].is_null() || cluster["spec"]["backups"]["keep"] == kept;
+        let is_asked = cluster["metadata"]["annotations"].to_string().contains("chaos");
+        let chaos = text(&condition(cluster, "ChaosActive")["reason"]);
+        let is_over = ["ChaosEnded", "ChaosCleared", if is_asked { "ChaosInvalid" } else { "" }].contains(&chaos);
         let ends = [
             ("Ready", holds(cluster, "Ready")),
             ("Secured", condition(cluster, "Secured")["reason"] == reason),
             ("Scheduled", is_retained),
+            ("ChaosActive", is_over),
+            (
+                "Shared",
+                holds(cluster, "Shared")
+                    || (cluster["spec"]["regions"].is_null() && condition(cluster, "Shared").is_null()),
+            ),
         ];
         ends.into_iter().find(|(_, is_reached)| !is_reached).map(|(kind, _)| said(kind))
     }

@@ -15,11 +15,11 @@ use driftkv_operator::crd::{KVBackup, KVCluster};
 use k8s_openapi::jiff::SignedDuration;
 use kube::core::DeserializeGuard;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::api;
 use crate::node_model::{Admin, NodeModel};
-use crate::operations::{Action, Operation, Script, manifest, restored};
+use crate::operations::{Action, Operation, Script, manifest, restored, users};
 use crate::storage::CLASSES;
 use crate::world::{BACKUPS, CLUSTERS, NAMESPACE, SNAPSHOTS, World, condition, holds, name, stem, text, uid};
 
@@ -84,7 +84,7 @@ impl Start {
         let both = [first, second];
         let security = both.into_iter().find(|it| matches!(it, Operation::Close | Operation::Open | Operation::Rotate));
         let replicas = 3 + both.iter().filter(|it| **it == Operation::Shrink).count();
-        Start { replicas, is_secured: security.is_some_and(|it| it != Operation::Close) }
+        Start { replicas, is_secured: security.map_or(both.contains(&Operation::Redis), |it| it != Operation::Close) }
     }
 }
 
@@ -100,6 +100,7 @@ impl Run {
         let world = Arc::new(Mutex::new(world));
         let (admin, timed) = (Arc::new(Admin(Arc::clone(&world), Speaker::default())), Arc::clone(&world));
         let mut operator = Context::new(api::client(Arc::clone(&world)), admin, Defaults::new("driftkv"));
+        operator.allows_chaos = true;
         operator.clock = Clock::new(move || timed.lock().unwrap().now);
         Run { world, operator: Arc::new(operator), scripts: Vec::new(), trace: Vec::new() }
     }
@@ -115,10 +116,15 @@ impl Run {
         for class in CLASSES {
             world.create("storageclasses", json!({"metadata": {"name": class}, "provisioner": class}));
         }
+        world.create(
+            "namespaces",
+            json!({"metadata": {"name": NAMESPACE, "labels": {"chaos.driftkv.io/allowed": "true"}}}),
+        );
         let mode = if start.is_secured { "Required" } else { "Disabled" };
         let spec = json!({"replicas": start.replicas, "partitions": 8, "image": "driftkv",
             "storage": {"className": CLASSES[0]}, "backups": {"schedule": "@yearly", "keep": 1},
-            "security": {"mode": mode, "caGeneration": 1, "users": [{"name": "app", "tokens": [1]}]}});
+            "security": {"mode": mode, "caGeneration": 1, "users": users(1)},
+            "allowFaults": true, "redis": {"databases": [{"number": 1, "bucket": "sessions", "allow": []}]}});
         world.create(CLUSTERS, manifest("KVCluster", ORIGINAL, &spec));
         let mut run = Run::new(world);
         assert_eq!(run.converge().await, Ok(()), "{}", run.trace.join("\n"));
@@ -156,7 +162,7 @@ impl Run {
             let delay = vec![Action::Wait; self.world().draw(&case.to_string(), 4) as usize];
             self.scripts[0].actions = [delay, self.scripts[0].undo.clone()].concat();
         }
-        let outcome = self.converge().await;
+        let outcome = self.converge().await.and(self.stays_quiet().await);
         if is_traced {
             println!("{}", self.trace.join("\n"));
         }
@@ -186,6 +192,42 @@ impl Run {
             }
         }
         Err(format!("not converged: {}", self.world().unfinished().unwrap_or("an action still waits".to_owned())))
+    }
+
+    /// After its operations, the operator writes nothing, and has no metric of a condition or cluster that is gone.
+    async fn stays_quiet(&mut self) -> Result<(), String> {
+        let writes = self.world().writes;
+        self.wait(STANDSTILL);
+        self.operate().await;
+        if self.world().writes != writes {
+            return Err("the operator still writes".to_owned());
+        }
+        let clusters = self.world().all(CLUSTERS);
+        for cluster in clusters {
+            let label = format!("cluster=\"{}\"", name(&cluster));
+            let find = |is_stale: &dyn Fn(&str) -> bool| {
+                let page = self.operator.metrics.page().unwrap();
+                page.lines()
+                    .find(|line| line.contains(&label) && is_stale(line))
+                    .map_or(Ok(()), |line| Err(format!("left: {line}")))
+            };
+            for kind in ["Degraded", "Progressing", "ChaosActive", "Shared"] {
+                let is_gone = condition(&cluster, kind).is_null();
+                find(&|line| {
+                    line.contains(&format!("\"{kind}\"")) && (is_gone || line.ends_with(" 1") != (kind == "Shared"))
+                })?;
+            }
+            self.world().delete(CLUSTERS, name(&cluster));
+            self.pass(&cluster).await;
+            find(&|_| true)?;
+        }
+        Ok(())
+    }
+
+    async fn pass(&self, cluster: &Value) {
+        let object = Arc::new(DeserializeGuard(Ok(KVCluster::deserialize(cluster).unwrap())));
+        // The status has the error of a pass.
+        let _ = Box::pin(reconcile(object, Arc::clone(&self.operator))).await;
     }
 
     fn wait(&mut self, time: SignedDuration) {
@@ -254,9 +296,7 @@ impl Run {
     async fn operate(&mut self) {
         let clusters = self.world().all(CLUSTERS);
         for cluster in &clusters {
-            let object = Arc::new(DeserializeGuard(Ok(KVCluster::deserialize(&**cluster).unwrap())));
-            // The status has the error of a pass.
-            let _ = Box::pin(reconcile(object, Arc::clone(&self.operator))).await;
+            self.pass(cluster).await;
             self.world().judge_pass(name(cluster));
             let after = self.world().get(CLUSTERS, name(cluster)).unwrap();
             let [ready, secured] = ["Ready", "Secured"].map(|kind| condition(&after, kind));
@@ -285,6 +325,7 @@ impl Run {
             facts.push(json!([
                 noted["driftkv.io/spec"],
                 noted["driftkv.io/storage-class"],
+                noted["driftkv.io/without"],
                 class,
                 is_held,
                 members,
@@ -296,6 +337,8 @@ impl Run {
         if RESTORED.lock().unwrap().contains(&facts) {
             return Ok(());
         }
+        world.set_sickness(None);
+        world.nodes.may_accept_loss = world.lacks_member(backup);
         world.objects.retain(|kind, _| [SNAPSHOTS, "storageclasses"].contains(&kind.as_str()));
         (world.outage, world.nodes.processes, world.breaches) = Default::default();
         world.create(CLUSTERS, restored(&world, backup, ORIGINAL));

@@ -1,8 +1,9 @@
 //! Stories in the model that need more than two of the usual operations.
 
-use serde_json::json;
+use driftkv_operator::credentials::{REDIS_URL, database_in};
+use serde_json::{Value, json};
 
-use crate::operations::Operation;
+use crate::operations::{Action, Operation};
 use crate::run::{ORIGINAL, Run, Start};
 use crate::world::{CLUSTERS, Outage, PODS, SECRETS, condition};
 
@@ -33,13 +34,68 @@ async fn the_admin_token_is_revoked_beside_a_pending_pod() {
     assert_eq!(accepting(&run), [false; 3]);
 }
 
-#[tokio::test]
-async fn the_operator_rests_while_the_annotation_of_an_experiment_stays() {
-    let mut run = secured().await;
-    run.world().nodes.has_experiment = true;
-    let annotations =
-        json!({"chaos.driftkv.io/experiment": "{id: one, for: 5s, faults: [{kind: pause, node: demo-0, down: 1s}]}"});
-    run.world().merge(CLUSTERS, ORIGINAL, &json!({"metadata": {"annotations": annotations}}));
+/// Sets these annotations, whose names lack their prefix. Returns the condition once nothing moves.
+async fn annotate(run: &mut Run, annotations: Value) -> String {
+    let named =
+        annotations.as_object().unwrap().iter().map(|(name, it)| (format!("chaos.driftkv.io/{name}"), it.clone()));
+    run.world().perform(ORIGINAL, &Action::Chaos(named.collect()));
     assert_eq!(run.rest().await, Ok(()));
-    assert_eq!(condition(&run.world().get(CLUSTERS, ORIGINAL).unwrap(), "ChaosActive")["reason"], "ChaosNotPermitted");
+    condition(&run.world().get(CLUSTERS, ORIGINAL).unwrap(), "ChaosActive").to_string()
+}
+
+#[tokio::test]
+async fn short_annotations_run_once_for_each_time_that_they_are_set() {
+    let mut run = secured().await;
+    for (annotations, runs) in [
+        (json!({"latency": "100ms", "drop": "5%", "for": "10s"}), 1),
+        (json!({"drop": null}), 1),
+        (json!({"latency": null}), 1),
+        (json!({"latency": "100ms"}), 2),
+        (json!({"latency": "200ms"}), 3),
+        (json!({"for": null}), 3),
+    ] {
+        let said = annotate(&mut run, annotations.clone()).await;
+        assert!(said.contains("ChaosEnded"), "{annotations}: {said}");
+        assert_eq!(run.world().nodes.processes["demo-1"].experiments.len(), runs, "{annotations}");
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_short_annotation_says_what_is_right_until_it_is_removed() {
+    let mut run = secured().await;
+    for (name, value, words) in [
+        ("latency", "100", "latency is wrong"),
+        ("latency", "1ms, law: pareto", "latency is wrong"),
+        ("latency", "", "latency is wrong"),
+        ("drop", "5", "drop is wrong"),
+        ("drop", "1", "every message"),
+        ("for", "2h", "for is wrong"),
+        ("for", "2m", "needs a latency or a drop"),
+        ("delay", "1s", "no annotation chaos.driftkv.io/delay"),
+    ] {
+        let said = annotate(&mut run, json!({name: value})).await;
+        assert!(["ChaosInvalid", words, "latency=100ms"].iter().all(|part| said.contains(part)), "{said}");
+        assert_eq!(annotate(&mut run, json!({name: null})).await, "null");
+    }
+    let whole = "{id: whole, for: 10s, faults: [{kind: pause, node: demo-0, down: 1s}]}";
+    let said = annotate(&mut run, json!({"experiment": whole, "latency": "1ms"})).await;
+    assert!(said.contains("ChaosEnded") && said.contains("Ignored: chaos.driftkv.io/latency"), "{said}");
+    assert_eq!(Vec::from_iter(run.world().nodes.processes["demo-1"].experiments.keys()), ["whole"]);
+}
+
+#[tokio::test]
+async fn a_user_returns_to_its_database_after_an_old_manifest_and_can_be_moved() {
+    let mut run = secured().await;
+    let url = |run: &Run| database_in(run.world().secret("demo-user-app")?.get(REDIS_URL)?);
+    let both = json!({"databases": [{"number": 0, "bucket": "a", "allow": []}, {"number": 1, "bucket": "sessions", "allow": []}]});
+    for (redis, expected) in [(Value::Null, None), (both, Some(1))] {
+        run.world().perform(ORIGINAL, &Action::Spec(json!({"redis": redis})));
+        assert_eq!((run.rest().await, url(&run)), (Ok(()), expected));
+    }
+    run.world().merge(
+        SECRETS,
+        "demo-user-app",
+        &json!({"metadata": {"annotations": {"driftkv.io/redis-database": "0"}}}),
+    );
+    assert_eq!(run.rest().await, Err("demo-user-app went from Some(1) to Some(0)".to_owned()));
 }

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use twox_hash::XxHash3_64;
 
 use crate::node_model::Mount;
+use crate::operations::Operation;
 use crate::world::{
     CLAIMS, KUBELET, Outage, PODS, SECRETS, SETS, World, condition, is_deleting, list, name, number, stem, text, uid,
 };
@@ -80,7 +81,7 @@ impl World {
                 self.set_finalizer(PODS, name, KUBELET, false);
             } else if is_running {
                 may_update = may_update && !self.mount(&pod).is_some_and(|mount| self.nodes.mount(name, mount));
-                self.report(&pod, "Ready", self.nodes.serves(name));
+                self.report(&pod, "Ready", self.passes_probe(name));
             } else if !is_deleting(&pod) {
                 self.start_pod(&pod);
             }
@@ -91,7 +92,9 @@ impl World {
         let (name, container) = (name(pod), &pod["spec"]["containers"][0]);
         let claim = self.get(CLAIMS, &format!("data-{name}")).filter(|claim| !is_deleting(claim));
         let volume = claim.and_then(|claim| Some(claim["spec"]["volumeName"].as_str()?.to_owned()));
-        let Some(volume) = volume.filter(|_| self.outage != Some(Outage::Scheduling)) else {
+        let Some(volume) =
+            volume.filter(|_| self.outage != Some(Outage::Scheduling) && !self.suffers(name, Operation::Pending))
+        else {
             return self.report(pod, "PodScheduled", false);
         };
         self.merge(PODS, name, &json!({"spec": {"nodeName": format!("machine-of-{name}")}}));
@@ -101,6 +104,8 @@ impl World {
             |reason| json!({"containerStatuses": [{"name": "node", "state": {"waiting": {"reason": reason}}}]});
         let status = if container["image"] == BROKEN {
             waiting("ImagePullBackOff")
+        } else if self.suffers(name, Operation::Crashing) {
+            waiting("CrashLoopBackOff")
         } else if self.nodes.disks[&volume].is_secured && mount.folder.is_none() {
             self.require(self.nodes.disks[&volume].state() != "serving", || {
                 format!("{name} was started on closed data without TLS")
@@ -115,7 +120,7 @@ impl World {
             }
             self.nodes.start(name, &volume, mount);
             // The model has no network, so the name of a pod serves as its address.
-            json!({"phase": "Running", "podIP": name})
+            json!({"phase": "Running", "podIP": name, "containerStatuses": null})
         };
         self.merge(PODS, name, &json!({"status": status}));
     }

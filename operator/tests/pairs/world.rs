@@ -11,6 +11,7 @@ use twox_hash::XxHash3_64;
 pub use crate::node_model::stem;
 use crate::node_model::{Disk, NodeModel};
 use crate::rules::Memory;
+use crate::sickness::Sickness;
 
 pub const NAMESPACE: &str = "db";
 pub const CLUSTERS: &str = "kvclusters";
@@ -46,6 +47,9 @@ pub struct World {
     pub now: Timestamp,
     pub seed: u64,
     pub outage: Option<Outage>,
+    pub sickness: Option<Sickness>,
+    /// How many writes the operator has sent, also those that changed nothing.
+    pub writes: u64,
     /// Grows with each change of an object.
     pub version: u64,
     /// By the plural of their kind, and by name.

@@ -2517,6 +2517,16 @@ pub struct StartAnewRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StartAnewReply {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainRequest {
+    /// of the node that is meant
+    #[prost(fixed64, tag = "1")]
+    pub incarnation: u64,
+    #[prost(bool, tag = "2")]
+    pub others_serve: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainReply {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HoldRequest {
     /// the same for all members, and not 0; refused while another hold lasts
     #[prost(fixed64, tag = "1")]
@@ -2833,6 +2843,9 @@ pub struct RegionStatus {
     /// it has yet to offer its keys again after the last loss of a member of this region
     #[prost(bool, tag = "21")]
     pub owes_refill: bool,
+    /// this node still trusts a CA that the region has replaced
+    #[prost(bool, tag = "22")]
+    pub has_outdated_ca: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionReport {
@@ -3969,6 +3982,26 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("driftkv.v1.Admin", "StartAnew"));
             self.inner.unary(req, path, codec).await
         }
+        /// Tells a node that is cut off whether other nodes serve. If so, it is not ready for the next 15 seconds, unless
+        /// it finds its peers again. This has no effect on a node that is not cut off.
+        pub async fn drain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DrainRequest>,
+        ) -> std::result::Result<tonic::Response<super::DrainReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Admin/Drain");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Drain"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Keeps this node from deleting hints and partitions, and from taking part in moves, also over restarts.
         /// Copies of all disks that are made under one hold are a backup. Every member must be asked.
         pub async fn hold(
@@ -4326,6 +4359,12 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::StartAnewRequest>,
         ) -> std::result::Result<tonic::Response<super::StartAnewReply>, tonic::Status>;
+        /// Tells a node that is cut off whether other nodes serve. If so, it is not ready for the next 15 seconds, unless
+        /// it finds its peers again. This has no effect on a node that is not cut off.
+        async fn drain(
+            &self,
+            request: tonic::Request<super::DrainRequest>,
+        ) -> std::result::Result<tonic::Response<super::DrainReply>, tonic::Status>;
         /// Keeps this node from deleting hints and partitions, and from taking part in moves, also over restarts.
         /// Copies of all disks that are made under one hold are a backup. Every member must be asked.
         async fn hold(
@@ -4817,6 +4856,49 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StartAnewSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Admin/Drain" => {
+                    #[allow(non_camel_case_types)]
+                    struct DrainSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::DrainRequest>
+                    for DrainSvc<T> {
+                        type Response = super::DrainReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DrainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::drain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DrainSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5519,6 +5601,9 @@ pub struct Handshake {
     /// from the dialling node: the address at which it looks for `to`
     #[prost(string, tag = "11")]
     pub dialled: ::prost::alloc::string::String,
+    /// in the mode Required: the hashes of the last tokens that this node has dropped
+    #[prost(string, repeated, tag = "12")]
+    pub revoked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PeerFrame {

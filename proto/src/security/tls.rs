@@ -61,6 +61,13 @@ impl Tls {
         dial::stream(targets, Some(self.clone())).await
     }
 
+    /// The certificates that the node at `target` shows, if they are trusted. The caller sets the deadline.
+    pub async fn chain_of(&self, target: SocketAddr) -> io::Result<Vec<CertificateDer<'static>>> {
+        let name = ServerName::try_from(NODE_NAME).map_err(io::Error::other)?;
+        let stream = TlsConnector::from(Arc::clone(&self.config)).connect(name, tcp_to(target).await?).await?;
+        Ok(stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec())
+    }
+
     pub(crate) async fn connect_to(&self, target: SocketAddr) -> io::Result<Box<dyn Stream>> {
         let name = ServerName::try_from(NODE_NAME).map_err(io::Error::other)?;
         let error = match TlsConnector::from(Arc::clone(&self.config)).connect(name, tcp_to(target).await?).await {

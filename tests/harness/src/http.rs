@@ -56,14 +56,23 @@ impl Http {
 
     /// Sends a request such as `GET /path`, and reads its answer. Panics if none comes.
     pub async fn send(&mut self, line: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> Answer {
+        self.try_send(line, headers, body).await.unwrap_or_else(|error| panic!("{line:.200}: {error:?}"))
+    }
+
+    /// Like [`Http::send`], but the connection may fail.
+    pub async fn try_send(
+        &mut self,
+        line: &str,
+        headers: &[(&str, &str)],
+        body: impl Into<Bytes>,
+    ) -> hyper::Result<Answer> {
         let body = body.into();
         let answer = async {
             let (head, body) = self.begin(line, headers, body).await?.into_parts();
             let body = body.collect().await?.to_bytes();
             hyper::Result::Ok(Answer { status: head.status.as_u16(), headers: head.headers, body })
         };
-        let answer = tokio::time::timeout(SOON, answer).await.unwrap_or_else(|_| panic!("{line:.200}: no answer"));
-        answer.unwrap_or_else(|error| panic!("{line:.200}: {error:?}"))
+        tokio::time::timeout(SOON, answer).await.unwrap_or_else(|_| panic!("{line:.200}: no answer"))
     }
 
     /// Sends a request, and leaves the body of its response unread. The host is `localhost` unless `headers` have one.

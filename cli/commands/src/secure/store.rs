@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
-use driftkv_operator::credentials::{KEYS_FILE, REDIS_URL, RedisEndpoint};
+use driftkv_operator::credentials::{KEYS_FILE, REDIS_URL, RedisEndpoint, database_in};
 use driftkv_operator::spec::SecuritySpec;
 use driftkv_proto::security::folder::{ACCESS, CA, Files, HOST, PORT, TOKEN};
 use driftkv_user_io::file::Target;
@@ -118,7 +118,13 @@ pub fn save(
     if state.may_be_open || directory.join(ADMIN).join(CLEAR_TEXT).exists() {
         admin.0.insert(CLEAR_TEXT.to_owned(), format!("{}\n", state.may_be_open));
     }
-    let users = state.keys.user_files_with_redis(&state.host, state.port, redis);
+    let mut users = state.keys.user_files(&state.host, state.port);
+    for (user, files) in &mut users {
+        let before = Files::read(&directory.join(USERS).join(user), &[REDIS_URL]).unwrap_or_default();
+        let url =
+            state.keys.redis_url(user, &state.host, redis, before.get(REDIS_URL).and_then(database_in).as_slice());
+        files.0.extend(url.map(|url| (REDIS_URL.to_owned(), url)));
+    }
     let mut folders = vec![(NODE.to_owned(), &node), (ADMIN.to_owned(), &admin)];
     folders.extend(users.iter().map(|(name, files)| (format!("{USERS}/{name}"), files)));
     let mut changed = Vec::new();

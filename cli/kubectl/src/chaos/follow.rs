@@ -101,7 +101,7 @@ pub fn condition(cluster: &Cluster) -> Option<Condition> {
 pub fn refusal(cluster: &Cluster) -> Option<String> {
     let condition = condition(cluster)?;
     let is_end = matches!(condition.reason.as_str(), "ChaosEnded" | "ChaosCleared" | "ChaosRefused");
-    let is_refused = condition.status == "False" && !is_end && !cluster.text(picture::ANNOTATION_POINTER).is_empty();
+    let is_refused = condition.status == "False" && !is_end && !picture::annotations(cluster).is_empty();
     is_refused.then(|| format!("{}: {}", one_line(&condition.reason), one_line(&condition.message)))
 }
 

@@ -4,6 +4,7 @@
 //! those that it knows.
 
 use driftkv_commands::style::{self, Paint, duration, one_line};
+use driftkv_operator::crd::CHAOS_PREFIX;
 use driftkv_proto::faults::{Experiment, Fault};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -27,6 +28,14 @@ const COUNTERS: [(&str, &str); 6] = [
     ("activations", "fired"),
 ];
 
+/// The names of all annotations that ask for faults, also the short ones.
+pub fn annotations(cluster: &Cluster) -> Vec<&str> {
+    let all = cluster.object.pointer("/metadata/annotations").and_then(Value::as_object).into_iter().flatten();
+    all.filter(|(name, value)| name.starts_with(CHAOS_PREFIX) && value.is_string())
+        .map(|(name, _)| name.as_str())
+        .collect()
+}
+
 /// The phase of the experiment.
 pub fn phase(cluster: &Cluster) -> &str {
     cluster.text("/status/chaos/phase")
@@ -34,7 +43,7 @@ pub fn phase(cluster: &Cluster) -> &str {
 
 /// What is injected, on which nodes, and until when. Empty if there was never an experiment.
 pub fn text(paint: Paint, cluster: &Cluster, now: Timestamp, width: usize) -> String {
-    let is_asked = !cluster.text(ANNOTATION_POINTER).is_empty();
+    let is_asked = !annotations(cluster).is_empty();
     if cluster.object.pointer("/status/chaos").is_none_or(Value::is_null) {
         let message = "chaos   an experiment is asked for, but has not begun yet";
         return if is_asked { paint.yellow(message) + "\n" } else { String::new() };

@@ -161,6 +161,14 @@ pub(super) fn summary(members: &[&StatusReply], name: &str, replicas: u32) -> Op
     if refill::refilled(members, name).is_err() {
         summary.state = summary.state.min(State::Filling);
     }
+    if all().any(|view| view.has_outdated_ca) {
+        summary.problem.get_or_insert_with(|| {
+            format!(
+                "{name} has replaced its CA, and this region still trusts the old one; once that replacement is complete, \
+                 copy what `kubectl driftkv region secret` prints there, or what `driftkv secure` writes there"
+            )
+        });
+    }
     Some(summary)
 }
 

@@ -4,7 +4,9 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use hyper::body::Incoming;
+use hyper::header::{CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -27,11 +29,15 @@ pub(super) const LINGER: Duration = Duration::from_secs(2);
 impl HttpApi {
     /// Serves `connection` until it ends. Once `closed`, it ends after its current request.
     pub async fn serve_http1(self, mut connection: Connection, mut closed: watch::Receiver<bool>) {
-        let info = connection.connect_info();
+        let (info, mut reconnects) = (connection.connect_info(), self.drain.reconnects());
         let service = service_fn(|mut request: http::Request<Incoming>| {
             request.extensions_mut().insert(info.clone());
             let (response, client) = (self.router.clone().call(request), info.client.clone());
-            async move { response.await.map(|response| replies::meter(response.map(Body::new), client)) }
+            let is_last = self.drain.is_active();
+            response.map_ok(move |mut response| {
+                response.headers_mut().extend(is_last.then(|| (CONNECTION, HeaderValue::from_static("close"))));
+                replies::meter(response.map(Body::new), client)
+            })
         });
         {
             let mut builder = http1::Builder::new();
@@ -43,6 +49,7 @@ impl HttpApi {
             let is_closing = tokio::select! {
                 _ = &mut serving => false,
                 _ = closed.wait_for(|closed| *closed) => true,
+                Ok(()) = reconnects.changed() => true,
             };
             if is_closing {
                 serving.as_mut().graceful_shutdown();

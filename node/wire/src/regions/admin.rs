@@ -58,6 +58,7 @@ pub(crate) fn status(status: RegionStatus) -> v1::RegionStatus {
         address: status.address,
         cluster_id: status.cluster.map(cluster_to_wire).unwrap_or_default(),
         is_linked: status.is_linked,
+        has_outdated_ca: false,
         is_reachable: status.is_reachable,
         is_refused: status.is_refused,
         problem: status.problem,

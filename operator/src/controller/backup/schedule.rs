@@ -15,7 +15,7 @@ use crate::controller::observe::all_claims;
 use crate::controller::plan::authorship::{SCHEDULED, Signer};
 use crate::controller::plan::backup::Asked;
 use crate::controller::plan::leftovers::leaving_claims;
-use crate::controller::plan::retention::{Spared, spared, surplus};
+use crate::controller::plan::retention::{Spared, last_with_all_members, spared, surplus};
 use crate::controller::plan::schedule::{Schedule, good_one_due};
 use crate::controller::plan::{Inputs, MOVING, Plan};
 use crate::controller::reason::Reason;
@@ -100,8 +100,13 @@ async fn prune(
         snapshots
     };
     let (claims, clusters) = (all_claims(client, namespace).await?, visible_clusters(client, namespace).await?);
+    let last_with_all = last_with_all_members(backups, own).map(ResourceExt::name_any);
     for backup in surplus(backups, keep, |backup| snapshot::is_whole(&own(backup))) {
         let (name, own) = (backup.name_any(), own(backup));
+        if last_with_all.as_ref() == Some(&name) {
+            stays = stays.max(Some(Spared::InUse(format!("Backup {name} stays until a newer one has all members."))));
+            continue;
+        }
         if let Some(why) = spared(backup, &own, &clusters, &claims) {
             stays = stays.max(Some(why));
             continue;

@@ -34,6 +34,8 @@ pub struct PodView {
     pub revision: String,
     /// The image of its node.
     pub image: Option<String>,
+    /// The name of the ConfigMap with its settings.
+    pub config: Option<String>,
     /// The IP of the pod, if it has one and is running.
     pub ip: Option<String>,
     /// The machine that the pod runs on.
@@ -74,17 +76,19 @@ pub(super) fn view(names: &Names, set: Option<&str>, pod: Pod, now: Timestamp) -
     let unready = status.conditions.iter().flatten().find(|c| c.type_ == "Ready" && c.status != "True");
     let is_running = status.phase.as_deref() == Some("Running");
     let node = status.container_statuses.iter().flatten().find(|container| container.name == NODE);
+    let volume = |name: &str| pod.spec.as_ref()?.volumes.as_ref()?.iter().find(|volume| volume.name == name);
     let view = PodView {
         ordinal,
         uid: pod.uid().unwrap_or_default(),
         made_s: pod.creation_timestamp().map_or(0, |time| time.0.as_second()),
         revision: pod.labels().get("controller-revision-hash").cloned().unwrap_or_default(),
         image: pod.spec.as_ref().and_then(|spec| spec.containers.iter().find(|it| it.name == NODE)?.image.clone()),
+        config: volume("config").and_then(|volume| Some(volume.config_map.as_ref()?.name.clone())),
         ip: status.pod_ip.clone().filter(|_| is_running),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         zone_label: pod.labels().get(LABEL_ZONE).cloned(),
         is_running: node.map_or(is_running, |node| node.state.as_ref().is_some_and(|state| state.running.is_some())),
-        has_folder: pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()).any(|volume| volume.name == FOLDER),
+        has_folder: volume(FOLDER).is_some(),
         is_ready: holds("Ready"),
         is_late: unready.is_some_and(|condition| is_old(condition, now)),
         is_deleting: pod.metadata.deletion_timestamp.is_some(),

@@ -57,6 +57,8 @@ pub struct VolumeView {
     pub backup_id: Option<u64>,
     /// The number of nodes in the backup that it was made from.
     pub backup_nodes: Option<u32>,
+    /// The ordinal of the member that this backup was made without.
+    pub backup_absentee: Option<u32>,
     /// The class that the spec named, if a restore had to give the claim another one.
     pub wanted_class: Option<String>,
     /// The finalizers that would keep it even without a pod.
@@ -259,6 +261,7 @@ pub(super) fn view(claim: &PersistentVolumeClaim) -> VolumeView {
         created_at: claim.creation_timestamp().map(|time| time.0).unwrap_or_default(),
         source: spec.data_source.map(|source| source.name),
         backup_id: claim.annotations().get(ANNOTATION_BACKUP_ID).and_then(|id| u64::from_str_radix(id, 16).ok()),
+        backup_absentee: claim.annotations().get(snapshot::ABSENTEE).and_then(|ordinal| ordinal.parse().ok()),
         backup_nodes: claim.annotations().get(snapshot::NODES).and_then(|nodes| nodes.parse().ok()),
         wanted_class: claim.annotations().get(ANNOTATION_WANTED_CLASS).cloned(),
         foreign_finalizers: foreign_finalizers(claim),

@@ -7,17 +7,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Inputs;
 use super::conditions::{ConditionDraft, count, draft, was_formed};
+use super::degraded::describe_sickness;
 use crate::controller::reason::Reason;
 use crate::spec::Mode;
 
-/// Whether every key has enough serving owners for the quorums of the spec.
+/// Whether every key has enough working owners for the quorums of the spec.
 pub(super) fn available(inputs: &Inputs<'_>) -> ConditionDraft {
+    let mut condition = quorums(inputs);
+    let sentence = |ordinal| Some(format!(" {}.", describe_sickness(inputs, ordinal)?));
+    condition.message.extend((0..inputs.replicas()).filter_map(sentence));
+    condition
+}
+
+fn quorums(inputs: &Inputs<'_>) -> ConditionDraft {
     let spec = &inputs.cluster.spec;
     let [n, r, w] = spec.quorums();
     let needed = r.max(w);
     // The pods of nodes that have left are still ready for a moment.
     let pods = inputs.observed.pods.range(..inputs.replicas()).map(|(_, pod)| pod);
-    let serving: Vec<u32> = pods.filter(|pod| pod.is_ready && !pod.is_deleting).map(|pod| pod.ordinal).collect();
+    let serving: Vec<u32> = pods.filter(|pod| inputs.observed.works(pod)).map(|pod| pod.ordinal).collect();
     let (ready, all) = (serving.len(), inputs.replicas());
     let Some(layout) = &inputs.observed.layout else {
         // The probes of Kubernetes still tell how many nodes serve. The cluster is available only

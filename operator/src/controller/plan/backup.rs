@@ -1,6 +1,7 @@
 //! Decides the next step of a backup: hold all members, take a snapshot of each volume, end the hold.
 //! Invariants:
 //! - A backup counts only if every member showed the same hold before the first snapshot and after the last.
+//!   The only exception is a member that it leaves out (`absentee`).
 //! - No hold begins once a snapshot exists, because a node may have deleted data in between.
 //! - The hold ends only after the status says that the snapshots are taken, or that they failed.
 //! - Snapshots of another hold count only if they are a whole backup of the same cluster and data.
@@ -15,11 +16,11 @@ use twox_hash::XxHash3_64;
 
 use super::authorship::is_scheduled;
 use super::members::serving;
-use super::{Inputs, Plan, lost, recorded};
+use super::{Inputs, Plan, absentee, lost, recorded};
 use crate::controller::names::{BACKUP, hex};
 use crate::controller::reason::Reason;
 use crate::crd::KVBackup;
-use crate::crd::snapshot::{Snapshot, Snapshots, Stage, is_whole};
+use crate::crd::snapshot::{self, Snapshot, Snapshots, Stage, is_whole};
 use crate::manifest::patterns::is_label;
 
 /// The type of the condition that reports the backup of the annotation.
@@ -154,12 +155,14 @@ pub struct BackupPlan {
     pub hold: Vec<u32>,
     /// The ordinals of the volumes to take snapshots of.
     pub take: Vec<u32>,
+    /// The ordinal of the member that these snapshots do without.
+    pub absentee: Option<u32>,
 }
 
 impl BackupPlan {
     /// A step that only reports.
     pub fn say(reason: Reason, message: impl Into<String>) -> BackupPlan {
-        BackupPlan { reason, message: message.into(), hold: Vec::new(), take: Vec::new() }
+        BackupPlan { reason, message: message.into(), hold: Vec::new(), take: Vec::new(), absentee: None }
     }
 
     /// The end of a backup that cannot be restored.
@@ -197,7 +200,8 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
         return finish(snapshots, inputs.now);
     }
     let unheld = serving(inputs).filter(|(_, node)| inputs.hold_of(node) != Some(backup.hold));
-    let unheld: Vec<u32> = unheld.map(|(ordinal, _)| ordinal).collect();
+    let unheld: Vec<u32> =
+        unheld.map(|(ordinal, _)| ordinal).filter(|at| Some(*at) != snapshot::absentee(snapshots)).collect();
     if !snapshots.is_empty() && !unheld.is_empty() {
         return BackupPlan::failure(&format!("the hold ended before its snapshots were taken{trouble}"));
     }
@@ -212,27 +216,22 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
     if let Some(obstacle) = obstacle.filter(|_| snapshots.is_empty() || inputs.is_paused() || inputs.is_asleep()) {
         return running(&format!("waits for {obstacle}."));
     }
-    // A restore gives the copies to the ordinals from 0 on.
-    let count = serving(inputs).zip(0..).take_while(|((ordinal, _), place)| ordinal == place).count();
-    let is_at_rest = inputs
-        .observed
-        .layout
-        .as_ref()
-        .is_some_and(|layout| layout.members.len() == count && layout.slots_left == 0 && layout.leaving.is_empty());
-    if !is_at_rest {
-        return running("waits until all members serve and no partition moves.");
-    }
+    let absentee = match absentee::choose(inputs, snapshots) {
+        Ok(absentee) => absentee,
+        Err(message) => return running(&message),
+    };
     if let Some(other) = serving(inputs).find_map(|(_, node)| inputs.hold_of(node).filter(|id| *id != backup.hold)) {
         return running(&awaits_hold(inputs, other));
     }
     if !unheld.is_empty() {
         return BackupPlan { hold: unheld, ..running("puts the nodes under a hold.") };
     }
-    let take: Vec<u32> = (0..).take(count).filter(|ordinal| !snapshots.contains_key(ordinal)).collect();
+    let members = serving(inputs).map(|(ordinal, _)| ordinal).filter(|ordinal| Some(*ordinal) != absentee);
+    let take: Vec<u32> = members.filter(|ordinal| !snapshots.contains_key(ordinal)).collect();
     if take.is_empty() && snapshots.values().all(|snapshot| snapshot.is_taken) {
         return BackupPlan::say(Reason::BackupTaken, "is taken, but not ready to use yet.");
     }
-    BackupPlan { take, ..running(&format!("waits for its VolumeSnapshots{trouble}.")) }
+    BackupPlan { take, absentee, ..running(&format!("waits for its VolumeSnapshots{trouble}.")) }
 }
 
 /// Says when the hold of another backup ends, and how to end it sooner.
@@ -298,12 +297,20 @@ pub(super) fn is_overdue(snapshot: &Snapshot, now: Timestamp) -> bool {
 }
 
 fn has_all(snapshots: &Snapshots) -> bool {
-    snapshots.values().next().is_some_and(|first| first.nodes.map(|nodes| nodes as usize) == Some(snapshots.len()))
+    let count = snapshots.len() + usize::from(snapshot::absentee(snapshots).is_some());
+    snapshots.values().next().is_some_and(|first| first.nodes.map(|nodes| nodes as usize) == Some(count))
+}
+
+/// The sentences about the member that a backup was made without.
+fn absence(snapshots: &Snapshots) -> Option<String> {
+    let Snapshot { cluster, absentee, .. } = snapshots.values().next()?;
+    let name = format!("{}-{}", cluster.as_ref()?, (*absentee)?);
+    Some(format!(" It lacks {name}, which was away. The others have every write that did not ask for W=1."))
 }
 
 /// The next step of a backup whose snapshots are all taken. It needs no cluster.
 pub fn finish(snapshots: &Snapshots, now: Timestamp) -> BackupPlan {
-    let (count, trouble) = (snapshots.len(), trouble(snapshots));
+    let (count, trouble, absence) = (snapshots.len(), trouble(snapshots), absence(snapshots).unwrap_or_default());
     if !has_all(snapshots) {
         return BackupPlan::failure("some of its VolumeSnapshots were deleted");
     }
@@ -314,7 +321,9 @@ pub fn finish(snapshots: &Snapshots, now: Timestamp) -> BackupPlan {
         return BackupPlan::failure(&format!("VolumeSnapshot {name} was not ready to use within a day{trouble}"));
     }
     match snapshots.values().all(|snapshot| snapshot.is_ready) {
-        true => BackupPlan::say(Reason::BackupDone, format!("is ready to use. It has {count} VolumeSnapshots.")),
+        true => {
+            BackupPlan::say(Reason::BackupDone, format!("is ready to use. It has {count} VolumeSnapshots.{absence}"))
+        }
         false => BackupPlan::say(Reason::BackupTaken, format!("is taken, but not ready to use yet{trouble}.")),
     }
 }

@@ -13,6 +13,7 @@
 
 mod begin;
 mod kills;
+mod short;
 mod targets;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use twox_hash::XxHash3_64;
 
 use crate::controller::reason::Reason;
 use crate::crd::{ChaosPhase, ChaosState, ChaosStatus, ChaosTarget};
+pub use short::plan_annotated;
 
 /// How often counters are written while nothing else changes. Each write triggers another pass.
 const COUNT_EVERY: SignedDuration = SignedDuration::from_secs(5);
@@ -147,7 +149,7 @@ pub fn plan(scene: &Scene<'_>) -> ChaosPlan {
 
 /// Whether `wanted` is the experiment that was started.
 fn is_recorded(wanted: &Experiment, recorded: &ChaosStatus) -> bool {
-    recorded.id == wanted.id && recorded.hash == hash(wanted)
+    recorded.id == wanted.id && (short::is_short(recorded) || recorded.hash == hash(wanted))
 }
 
 /// A hash of what the experiment says. It does not depend on how the text is written.

@@ -2,6 +2,7 @@
 //! Troubles of nodes come before a refused field. The condition Ready names that field meanwhile.
 
 use driftkv_admin::health::{Finding, findings};
+use driftkv_proto::v1::Health;
 
 use super::conditions::{ConditionDraft, draft, was_formed};
 use super::drift::Drift;
@@ -47,9 +48,19 @@ pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation
     if let Some(message) = cut_off(inputs).filter(|_| not_ready(inputs).is_none()) {
         return draft("Degraded", true, Reason::NodeCutOff, message);
     }
+    let stalled = (0..inputs.replicas()).find(|ordinal| inputs.observed.sickness(*ordinal) == Some(Health::Stalled));
+    if let Some(ordinal) = stalled.filter(|_| inputs.experiment().is_none()) {
+        let (name, claim) = (inputs.names.node(ordinal), inputs.names.claim(ordinal));
+        let message = format!("The disk of {name} is stalled. Check its volume {claim}, and its machine.");
+        return draft("Degraded", true, Reason::DiskStalled, message);
+    }
     let is_formed = matches!(formation, Formation::Formed) || was_formed(inputs);
     let has_set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_some();
-    let is_excused = |ordinal| inputs.is_outsider(ordinal) || opening::progress(inputs, ordinal).is_some();
+    let is_excused = |ordinal| {
+        inputs.is_outsider(ordinal)
+            || inputs.observed.sickness(ordinal).is_some()
+            || opening::progress(inputs, ordinal).is_some()
+    };
     let late = inputs.observed.pods.values().find(|pod| pod.is_late && !is_excused(pod.ordinal));
     match not_ready(inputs) {
         Some(message) if (is_formed || has_set) && lacks_pods(inputs) => {
@@ -148,10 +159,22 @@ fn lacks_pods(inputs: &Inputs<'_>) -> bool {
     is_missing && was_not_ready
 }
 
-/// Names the nodes that are not ready, if there are any.
+/// Names the node of this pod and its sickness, if it has one.
+pub(super) fn describe_sickness(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
+    let what = match inputs.observed.sickness(ordinal)? {
+        Health::IndexFull => "has a full index",
+        Health::DiskFull => "has a full disk",
+        Health::Stalled => "has a stalled disk",
+        _ => "is cut off",
+    };
+    Some(format!("{} {what}", inputs.names.node(ordinal)))
+}
+
+/// Names the nodes that are not ready, if there are any. Sick nodes are left out, because they have messages of their own.
 pub(super) fn not_ready(inputs: &Inputs<'_>) -> Option<String> {
     let pods = &inputs.observed.pods;
-    let is_ready = |ordinal: &u32| pods.get(ordinal).is_some_and(|pod| pod.is_ready && !pod.is_deleting);
+    let is_sick = |ordinal| inputs.observed.sickness(ordinal).is_some();
+    let is_ready = |at: &u32| pods.get(at).is_some_and(|pod| (pod.is_ready || is_sick(*at)) && !pod.is_deleting);
     let name = |ordinal| inputs.names.node(ordinal) + &opening::aside(inputs, ordinal);
     let names: Vec<String> = (0..inputs.replicas()).filter(|ordinal| !is_ready(ordinal)).map(name).collect();
     (!names.is_empty()).then(|| format!("Not ready: {}.", names.join(", ")))

@@ -11,6 +11,8 @@
 //! Invariant: the id of a new cluster is the UID of its KVCluster, so two operators at once would
 //! make the same cluster.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use driftkv_admin::NodeState;
 use driftkv_proto::v1::{BootstrapRequest, Layout, Member, Mode, RestoreRequest, RestoredMember, StatusReply};
@@ -106,12 +108,25 @@ fn first(inputs: &Inputs<'_>) -> Formation {
 fn without_copy(inputs: &Inputs<'_>) -> Option<Formation> {
     let is_open = inputs.observed.layout.is_none() && !inputs.cluster.spec.restore_accepts_loss;
     let mut nodes = inputs.observed.nodes.iter().filter(|_| is_open);
-    let (ordinal, _) = nodes.find(|(_, node)| node.state() == NodeState::Empty)?;
+    let (ordinal, _) = nodes.find(|(at, node)| node.state() == NodeState::Empty && Some(**at) != absentee(inputs))?;
     let message = format!(
         "The volume of {} has no copy on it. Restore the backup again into a KVCluster with another name. {ACCEPT}.",
         inputs.names.node(*ordinal)
     );
     Some(Formation::Refused(Reason::RestoreRefused, message))
+}
+
+/// The ordinal of the member that the restored backup was made without.
+fn absentee(inputs: &Inputs<'_>) -> Option<u32> {
+    inputs.observed.volumes.as_ref()?.values().find_map(|claim| claim.backup_absentee)
+}
+
+/// Whether only that member lacks a copy, and all copies are from one hold. Then no write is lost.
+fn lacks_only_absentee(inputs: &Inputs<'_>) -> bool {
+    let Some(absentee) = absentee(inputs) else { return false };
+    let copies = inputs.observed.nodes.iter().filter(|(ordinal, _)| **ordinal != absentee);
+    let holds: BTreeSet<Option<u64>> = copies.map(|(_, node)| node.hold.map(|hold| hold.id)).collect();
+    holds.len() == 1 && !holds.contains(&None)
 }
 
 fn restore(inputs: &Inputs<'_>) -> Step {
@@ -129,7 +144,7 @@ fn restore(inputs: &Inputs<'_>) -> Step {
         layout_version: node.layout_version,
         age: node.age,
     });
-    let accept_loss = inputs.cluster.spec.restore_accepts_loss;
+    let accept_loss = inputs.cluster.spec.restore_accepts_loss || lacks_only_absentee(inputs);
     let request = Request::Restore(RestoreRequest { members: members.collect(), accept_loss });
     let newest = nodes
         .iter()

@@ -36,11 +36,12 @@ fn leader(inputs: &Inputs<'_>) -> Option<u32> {
     inputs.names.ordinal(&member.name)
 }
 
-/// The next healthy pod of `outdated`: the last one, but the leader only if it is alone.
+/// The next pod of `outdated`: a sick one, or else the last one, but the leader only if it is alone.
 pub(super) fn candidate<'a>(inputs: &Inputs<'_>, outdated: &[&'a PodView]) -> Option<&'a PodView> {
     let leader = leader(inputs);
     let follower = outdated.iter().rev().find(|pod| Some(pod.ordinal) != leader);
-    follower.or(outdated.last()).copied()
+    let sick = outdated.iter().filter(|pod| inputs.observed.sickness(pod.ordinal).is_some());
+    sick.min_by_key(|pod| pod.is_ready).or(follower).or(outdated.last()).copied()
 }
 
 /// What must happen before the healthy pod `candidate` is replaced, if it leads.

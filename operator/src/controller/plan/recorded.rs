@@ -66,9 +66,10 @@ fn spec(inputs: &Inputs<'_>, claims: &[&VolumeView]) -> KVClusterSpec {
     let pods = || inputs.observed.pods.values();
     let wanted = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).and_then(revision);
     let is_refused = inputs.observed.objections.iter().any(|it| it.kind == Kind::StatefulSet && it.is_refusal());
+    let running = || pods().filter(|pod| inputs.observed.nodes.contains_key(&pod.ordinal));
     if spec.image.is_some() && (is_refused || !pods().any(|pod| pod.is_ready && Some(pod.revision.as_str()) == wanted))
     {
-        spec.image = pods().find_map(|pod| pod.image.clone()).or(spec.image);
+        spec.image = running().find_map(|pod| pod.image.clone()).or(spec.image);
     }
     // Secured volumes need TLS. A spec that is stricter than the nodes stays so, and can use their volumes.
     let mode = mode_of_nodes(inputs);

@@ -1,6 +1,6 @@
 //! Decides whether a backup fits the cluster that is to start with it, before any claim is made.
 //! Invariants: a restore never uses volumes that hold other data. It goes on without a copy only if the spec
-//! accepts the loss.
+//! accepts the loss, or if the backup was made without that member.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::Inputs;
 use crate::controller::names::ANNOTATION_BACKUP_ID;
 use crate::controller::observe::Observed;
 use crate::crd::KVCluster;
-use crate::crd::snapshot::{NODES, Snapshot, Snapshots, name, size_above};
+use crate::crd::snapshot::{ABSENTEE, NODES, Snapshot, Snapshots, absentee, name, size_above};
 
 /// How a message ends that offers to go on with less than the whole backup.
 pub(super) const ACCEPT: &str =
@@ -83,7 +83,8 @@ pub fn copied(inputs: &Inputs<'_>, backup: &str, unclaimed: &[u32], copies: &Sna
         return Err(format!("its volumes need {size}. Set spec.storage.size to {size} or more"));
     }
     let is_lost = |at: &u32| copies.get(at).is_none_or(|copy| !copy.is_ready && copy.error.is_some());
-    let (lost, copied): (Vec<u32>, Vec<u32>) = unclaimed.iter().copied().partition(is_lost);
+    let (lost, copied): (Vec<u32>, Vec<u32>) =
+        unclaimed.iter().copied().filter(|at| Some(*at) != first.absentee).partition(is_lost);
     if let Some(at) = copied.iter().find(|at| copies.get(at).is_some_and(|copy| !copy.is_ready)) {
         return Err(format!("VolumeSnapshot {} is not ready to use yet", name(backup, *at)));
     }
@@ -105,7 +106,8 @@ pub fn annotations(copies: &Snapshots) -> BTreeMap<&'static str, String> {
     let by_uid = || Some(XxHash3_64::oneshot(copies.values().next()?.uid.as_bytes()));
     let id = copies.values().find_map(|copy| copy.hold).or_else(by_uid);
     let nodes = copies.values().find_map(|copy| copy.nodes).map(|nodes| (NODES, nodes.to_string()));
-    id.map(|id| (ANNOTATION_BACKUP_ID, format!("{id:016x}"))).into_iter().chain(nodes).collect()
+    let absentee = absentee(copies).map(|ordinal| (ABSENTEE, ordinal.to_string()));
+    id.map(|id| (ANNOTATION_BACKUP_ID, format!("{id:016x}"))).into_iter().chain(nodes).chain(absentee).collect()
 }
 
 /// The class that the claim of `copy` needs in place of that of the spec.

@@ -9,7 +9,7 @@ use kube::ResourceExt;
 
 use super::authorship::is_scheduled;
 use crate::controller::observe::VolumeView;
-use crate::crd::snapshot::Snapshots;
+use crate::crd::snapshot::{self, Snapshots};
 use crate::crd::{BackupPhase, KVBackup, KVCluster};
 
 /// How many failed backups stay while none has succeeded after them, for people to look at.
@@ -18,7 +18,7 @@ const FAILED_KEPT: usize = 3;
 /// Why a surplus backup stays, as a sentence.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Spared {
-    /// A restore needs it. That ends by itself.
+    /// A restore needs it, or the newer ones lack a member. That ends by itself.
     InUse(String),
     /// Its deletion might not finish, so a person must act.
     Finalizer(String),
@@ -42,6 +42,15 @@ pub fn surplus(backups: &[KVBackup], keep: u32, is_whole: impl Fn(&KVBackup) -> 
         }
     };
     backups.iter().rev().filter(|backup| is_scheduled(backup)).filter(is_surplus).collect()
+}
+
+/// The newest good backup of the schedule that has a snapshot of every member. It always stays.
+pub fn last_with_all_members(backups: &[KVBackup], snapshots: impl Fn(&KVBackup) -> Snapshots) -> Option<&KVBackup> {
+    let mut good = backups.iter().filter(|backup| is_scheduled(backup) && backup.phase() == BackupPhase::Completed);
+    good.rfind(|backup| {
+        let own = snapshots(backup);
+        snapshot::is_whole(&own) && snapshot::absentee(&own).is_none()
+    })
 }
 
 /// Why `backup` and its snapshots `own` must stay for now.

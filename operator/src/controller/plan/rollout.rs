@@ -7,6 +7,7 @@
 //! - A healthy pod is replaced only when every other node is known to be healthy. Readiness is not
 //!   enough. The others must also see the node alive, have compared their data with it, and owe it
 //!   no hints.
+//! - A node that is full or cut off is not healthy. It goes before the healthy ones, and only those can delay it.
 //! - A replacement that still lacks data is not healthy. Pods that are no members do not count.
 //! - If one node leads, it goes last, after another one has taken over (`handover`).
 //! - The gate counts only the other nodes. What the candidate sees, and what others see of it, does
@@ -15,8 +16,9 @@
 //! Invariant: what is not known about another node counts as unhealthy.
 
 use driftkv_admin::NodeState;
-use driftkv_proto::v1::{Layout, StatusReply};
+use driftkv_proto::v1::{Health, Layout, StatusReply};
 
+use super::degraded::describe_sickness;
 use super::handover::{self, HandOver};
 use super::{Formation, Inputs, Replacement, opening, volumes};
 use crate::controller::kind::Kind;
@@ -77,8 +79,7 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Rollout {
     if let Some(pod) = pods.values().find(|pod| pod.revision == revision && opening::cannot_convert(inputs, pod)) {
         return Rollout::Blocked(format!("The rollout has stopped, because {} cannot convert its data.", pod.name));
     }
-    let sick = outdated.iter().find(|pod| is_sick(inputs, pod));
-    if let Some(pod) = sick {
+    if let Some(pod) = outdated.iter().find(|pod| is_down(inputs, pod)) {
         let why = pod.stuck.clone().unwrap_or_else(|| "it does not serve requests".to_owned());
         return replace(pod, format!("it does not match the spec yet, and goes first because it is unhealthy: {why}"));
     }
@@ -86,13 +87,15 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Rollout {
         return Rollout::Blocked("The rollout waits because the nodes do not form one cluster yet.".to_owned());
     }
     let Some(candidate) = handover::candidate(inputs, &outdated) else { return Rollout::Done };
-    match obstacle(inputs, candidate.ordinal) {
+    let is_sick = inputs.observed.sickness(candidate.ordinal).is_some();
+    match obstacle_to_restart(inputs, candidate.ordinal) {
         Some(obstacle) => Rollout::Blocked(format!(
             "The rollout waits until all other nodes are healthy. {} is next, but {obstacle}.",
             candidate.name
         )),
         None => match handover::before(inputs, candidate) {
             Some(next) => Rollout::HandOver(next),
+            None if is_sick => replace(candidate, "it does not match the spec yet, and is sick".to_owned()),
             None => replace(candidate, "it does not match the spec yet, and all other nodes are healthy".to_owned()),
         },
     }
@@ -104,13 +107,20 @@ fn replace(pod: &PodView, why: String) -> Rollout {
 
 /// Whether the pod cannot start, or is unready and not known to serve. Replacing it takes nothing
 /// from clients.
-fn is_sick(inputs: &Inputs<'_>, pod: &PodView) -> bool {
+fn is_down(inputs: &Inputs<'_>, pod: &PodView) -> bool {
     let serves = inputs.observed.nodes.get(&pod.ordinal).is_some_and(|node| node.state() == NodeState::Serving);
     pod.stuck.is_some() || (!pod.is_ready && !serves)
 }
 
-/// Why the healthy node `candidate` must not be taken away now.
+/// Why the node `candidate` must not be taken away with its data now.
 pub(super) fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
+    let is_cut_off = inputs.observed.sickness(candidate) == Some(Health::CutOff);
+    let mut others = (0..inputs.replicas()).filter(|ordinal| *ordinal != candidate || is_cut_off);
+    others.find_map(|ordinal| describe_sickness(inputs, ordinal)).or_else(|| obstacle_to_restart(inputs, candidate))
+}
+
+/// Why the node `candidate` must not be restarted now.
+fn obstacle_to_restart(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
     if inputs.observed.is_node_secret_lost {
         return Some(format!("no new pod could start without Secret {}", inputs.names.node_secret()));
     }
@@ -118,22 +128,25 @@ pub(super) fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
     let Some(layout) = layout else { return Some("no node reports its layout".to_owned()) };
     let mut others = Vec::new();
     for ordinal in (0..inputs.replicas()).filter(|ordinal| *ordinal != candidate && !inputs.is_outsider(*ordinal)) {
+        // A sick candidate takes no writes anyway, and the new spec may be what cures all sick nodes.
+        match describe_sickness(inputs, ordinal) {
+            Some(_) if inputs.observed.sickness(candidate).is_some() => continue,
+            Some(why) => return Some(why),
+            None => {}
+        }
         match is_well(inputs, ordinal) {
             Ok(status) => others.push(status),
             Err(why) => return Some(why),
         }
     }
-    let itself = inputs.observed.nodes.get(&candidate);
+    // A node that is cut off cannot deliver its hints, and keeps them over a restart.
+    let itself = inputs.observed.nodes.get(&candidate).filter(|node| node.health() != Health::CutOff);
     for node in &others {
         let witnesses = others.iter().copied().filter(|other| other.incarnation != node.incarnation);
         for witness in witnesses {
             if let Some(why) = unseen(witness, node).or_else(|| uncompared(layout, node, witness)) {
                 return Some(why);
             }
-        }
-        // A full index may take no hints, and a rollout is how it gets more memory.
-        if node.index.is_some_and(|index| index.is_full) {
-            continue;
         }
         for holder in others.iter().copied().chain(itself) {
             // The message has no count, because each new one would write the status.

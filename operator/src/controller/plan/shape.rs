@@ -34,7 +34,7 @@ pub fn shape(cluster: &KVCluster, names: &Names, observed: &Observed) -> Shape {
     let kept = (replicas..present.unwrap_or(running).min(REPLICAS_MAX)).rfind(|ordinal| !may_go(*ordinal));
     let members = layout.iter().flat_map(|layout| &layout.members).filter_map(|member| names.ordinal(&member.name));
     let pods = members.chain(kept).map(|ordinal| ordinal.saturating_add(1)).fold(replicas, u32::max);
-    let was_healing = field(Kind::PodDisruptionBudget, "/spec/maxUnavailable") == Some(0);
+    let were_forbidden = field(Kind::PodDisruptionBudget, "/spec/maxUnavailable") == Some(0);
     let set = observed.object(Kind::StatefulSet, &names.cluster);
     let policy = set.and_then(|set| set.body.pointer("/spec/persistentVolumeClaimRetentionPolicy/whenScaled"));
     // A claim that another cluster left behind is not ours to delete, and only its node can say whose it is.
@@ -49,10 +49,20 @@ pub fn shape(cluster: &KVCluster, names: &Names, observed: &Observed) -> Shape {
         pods,
         founders: was_formed.then(|| founders(spec, names, observed)).flatten().unwrap_or(replicas),
         is_shedding: running > pods && sheds,
-        is_healing: layout.map_or(was_healing, |layout| layout.moves.iter().any(|slot| slot.from == 0)),
+        forbids_evictions: layout.map_or(were_forbidden, |layout| is_readiness_misleading(observed, layout)),
         has_folder: keeps_folder(cluster, set, observed),
         backup_id: spec.restore_from.as_ref().and_then(|_| backup_id(set, observed)),
     }
+}
+
+/// Whether the disruption budget would count on a pod that is ready, but lacks data or takes no writes.
+///
+/// A sick node is ready only if its release is old, or if the others cannot do without it. If no node works, there is
+/// no quorum to protect.
+fn is_readiness_misleading(observed: &Observed, layout: &Layout) -> bool {
+    let has_sick = observed.pods.values().any(|pod| pod.is_ready && observed.sickness(pod.ordinal).is_some());
+    layout.moves.iter().any(|slot| slot.from == 0)
+        || (has_sick && observed.pods.values().any(|pod| observed.works(pod)))
 }
 
 /// The id of the restored backup. It must never change, or the nodes would take their data for new copies.

@@ -13,6 +13,7 @@ mod opening;
 mod regions;
 mod rollout;
 mod schedule;
+mod sickness;
 mod sleep;
 mod status;
 mod volumes;

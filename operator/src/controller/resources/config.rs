@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use driftkv_config::cluster::{ClusterConfig, Limits, Mode};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::Value;
 
 use super::super::names::Names;
 use super::{Shape, folder, hash};
@@ -77,13 +78,21 @@ fn buckets(buckets: &[BucketSpec]) -> Option<String> {
 
 /// The list of the Redis databases, if there are any. Their order in the spec replaces no pod.
 fn databases(databases: &[DatabaseSpec]) -> Option<String> {
-    let entry = |database: &DatabaseSpec| {
-        let (number, bucket, allow) = (database.number, quoted(&database.bucket), database.allowed().join(", "));
-        format!("{{number: {number}, bucket: {bucket}, allow: [{allow}]}}")
-    };
+    let entry =
+        |database: &DatabaseSpec| format!("{} allow: [{}]}}", start_of_entry(database), database.allowed().join(", "));
     let mut entries: Vec<String> = databases.iter().map(entry).collect();
     entries.sort();
     (!entries.is_empty()).then(|| format!("[{}]", entries.join(", ")))
+}
+
+fn start_of_entry(database: &DatabaseSpec) -> String {
+    format!("{{number: {}, bucket: {},", database.number, quoted(&database.bucket))
+}
+
+/// Whether nodes with this ConfigMap have `database`, with its bucket.
+pub fn has_database(map: &Value, database: &DatabaseSpec) -> bool {
+    let text = map.get("data").and_then(|data| data.get(FILE)?.as_str());
+    text.is_some_and(|text| text.contains(&start_of_entry(database)))
 }
 
 /// `text` for YAML, which gives a meaning to some characters beyond ASCII too.

@@ -166,16 +166,16 @@ pub(super) fn disruption_budget(names: &Names) -> PodDisruptionBudget {
     PodDisruptionBudget { metadata: meta(names.cluster.clone()), spec: Some(spec), ..PodDisruptionBudget::default() }
 }
 
-/// Leaves one limit in a budget with a template, and allows no eviction while a replacement lacks data.
+/// Leaves one limit in a budget with a template, which is zero if evictions are forbidden.
 ///
 /// The limit of `template` counts even if another of its fields is refused.
-pub(super) fn settle_budget(budget: &mut Value, template: &Template, is_healing: bool) {
+pub(super) fn settle_budget(budget: &mut Value, template: &Template, forbids_evictions: bool) {
     let Some(spec) = budget.get_mut("spec").and_then(Value::as_object_mut) else { return };
     for field in ["minAvailable", "maxUnavailable"] {
         let limit = template.get("spec").and_then(|spec| spec.get(field)).filter(|limit| !limit.is_null());
         spec.extend(limit.map(|limit| (field.to_owned(), limit.clone())));
     }
-    if is_healing {
+    if forbids_evictions {
         spec.remove("minAvailable");
         spec.insert("maxUnavailable".to_owned(), json!(0));
     } else if spec.contains_key("minAvailable") {

@@ -101,8 +101,7 @@ fn follow(
     seen: Option<&Seen<'_>>,
     now: u64,
 ) -> Result<Decision, Error> {
-    let blind = blind();
-    let reports = seen.map_or(blind.as_slice(), |seen| &seen.reports);
+    let reports = &seen.map_or_else(|| blind().into(), Seen::decisive_reports);
     let (regions, hosts) = (regions(cluster, seen), Names::new(cluster).hosts());
     let spec = readable(cluster, last, seen);
     let credentials = ClusterCredentials::next_with_regions(last, &spec, regions, &hosts, now, reports);
@@ -249,7 +248,7 @@ pub(super) fn securing(credentials: &ClusterCredentials, seen: &Seen<'_>) -> Sec
     Securing {
         trust: Trust { ca: credentials.ca_pem(), may_fall_back },
         closed_at: (is_required && !may_fall_back).then(|| credentials.closed_at().unwrap_or_default()),
-        is_confirmed: credentials.awaited(&seen.reports).is_empty(),
+        is_confirmed: credentials.awaited(&seen.decisive_reports()).is_empty(),
         has_pods: !seen.pods.is_empty(),
         is_old_token_refused: false,
     }

@@ -10,6 +10,7 @@ use kube::api::{Api, DeleteParams, ObjectMeta, PostParams, Preconditions};
 use kube::{Client, Resource, ResourceExt};
 
 use super::annotation::annotate;
+use super::redis::remember_database;
 use super::template::SecretTemplate;
 use crate::controller::error::{Error, call, call_opt};
 use crate::controller::events::NewEvent;
@@ -93,6 +94,7 @@ impl<'a> Secrets<'a> {
         files: &Files,
     ) -> Result<Option<Write>, Error> {
         let mut wanted = filled(self.cluster, &Names::new(self.cluster).user_secret(user), found, files)?;
+        remember_database(&mut wanted, found);
         // A wrong template must not keep a new token from its user.
         if let Ok(template) = SecretTemplate::of(self.cluster, user) {
             template.apply(&mut wanted);

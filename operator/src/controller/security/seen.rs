@@ -10,7 +10,7 @@ use crate::controller::kind::Kind;
 use crate::controller::names::Names;
 use crate::controller::observe::{Observed, PodView};
 use crate::controller::releases::Feature;
-use crate::controller::resources::has_folder;
+use crate::controller::resources::{has_database, has_folder};
 use crate::crd::KVCluster;
 use crate::credentials::{Report, Uses};
 
@@ -24,6 +24,8 @@ pub(super) struct Seen<'a> {
     pub(super) said: Vec<(&'a str, &'a SecurityStatus)>,
     /// Whether the StatefulSet or any pod needs the Secret of the nodes.
     pub(super) is_mounted: bool,
+    /// The numbers of the Redis databases that all pods have as the spec says.
+    pub(super) databases: Vec<u32>,
     /// The newest layout that a node has shown.
     pub(super) layout: Option<&'a Layout>,
     /// Whether all nodes can read the quotas of users. `None`: that is not known.
@@ -53,10 +55,22 @@ impl<'a> Seen<'a> {
             said: said.collect(),
             is_mounted: in_template == Some(true) || pods.iter().any(|pod| pod.has_folder),
             pods,
+            databases: databases(cluster, observed),
             layout: observed.layout.as_ref(),
             knows_quotas: knows_quotas(observed),
             regions: regions(observed),
         }
+    }
+
+    /// The reports by which the credentials advance. A pod that is silent and long unready counts as stopped, because
+    /// one on a dead machine would delay a new CA or token for ever. The condition `Secured` still waits for it.
+    pub(super) fn decisive_reports(&self) -> Vec<Report> {
+        let is_late = |report: &Report| self.pods.iter().any(|pod| pod.name == report.name && pod.is_late);
+        let mut reports = self.reports.clone();
+        for report in reports.iter_mut().filter(|report| report.uses == Uses::Unknown && is_late(report)) {
+            report.uses = Uses::Stopped;
+        }
+        reports
     }
 
     /// The pods in which a node runs.
@@ -78,6 +92,14 @@ fn knows_quotas(observed: &Observed) -> Option<bool> {
     let answering = || observed.pods.values().filter(|pod| observed.nodes.contains_key(&pod.ordinal));
     let are_images_known = observed.pods.values().all(|pod| answering().any(|other| other.image == pod.image));
     (!all_know || are_images_known).then_some(all_know)
+}
+
+fn databases(cluster: &KVCluster, observed: &Observed) -> Vec<u32> {
+    let config = |pod: &PodView| observed.object(Kind::ConfigMap, pod.config.as_ref()?);
+    let everywhere = cluster.spec.databases().iter().filter(|database| {
+        observed.pods.values().all(|pod| config(pod).is_some_and(|map| has_database(&map.body, database)))
+    });
+    everywhere.map(|database| database.number).collect()
 }
 
 fn regions(observed: &Observed) -> Option<BTreeSet<String>> {

@@ -338,3 +338,24 @@ fn an_error_does_not_repeat_what_the_server_says_of_a_secret() {
         );
     }
 }
+
+#[test]
+fn a_pod_on_a_dead_machine_does_not_keep_the_old_ca_trusted() {
+    let mut world = World::new(json!({"mode": "Required"}));
+    world.cluster = cluster(json!({"mode": "Required", "caGeneration": 2}));
+    world.observed.nodes.remove(&2);
+    for is_late in [false, false, true] {
+        world.observed.pods.get_mut(&2).unwrap().is_late = is_late;
+        let (stored, seen) =
+            (Stored::Credentials(Box::new(world.credentials)), Seen::of(&world.cluster, &world.observed));
+        let Ok(Decision::Follow(next)) = decision::next(&world.cluster, &stored, Some(&seen), NOW) else { panic!() };
+        assert_eq!(next.is_replacing_ca(), !is_late);
+        world
+            .observed
+            .nodes
+            .values_mut()
+            .flat_map(|node| &mut node.security)
+            .for_each(|it| it.folder_hash = next.folder_hash());
+        world.credentials = *next;
+    }
+}

@@ -26,6 +26,7 @@ mod probe;
 mod report;
 mod scenarios;
 mod secrets;
+mod service;
 mod site;
 
 use operator::Operator;
@@ -41,10 +42,12 @@ fn main() -> ExitCode {
     let is_chosen = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(word.as_str()));
     let released = if scenarios::released::folder().is_some() { scenarios::RELEASED } else { &[] };
     let csi = if std::env::var_os("E2E_CSI").is_some() { scenarios::CSI } else { &[] };
+    let sick = if csi.is_empty() { &[] } else { scenarios::CSI_SIDE_BY_SIDE };
     let closed = if std::env::var_os("E2E_CLOSED").is_some() { scenarios::CLOSED } else { &[] };
     let apart = if kube::second().is_some() { scenarios::APART } else { &[] };
-    let [alone, beside] = [[scenarios::ALONE, released, csi, closed, apart].concat(), scenarios::SIDE_BY_SIDE.to_vec()]
-        .map(|all| all.into_iter().filter(|(name, _)| is_chosen(name)).collect::<Vec<_>>());
+    let [alone, beside] =
+        [[scenarios::ALONE, released, csi, closed, apart].concat(), [scenarios::SIDE_BY_SIDE, sick].concat()]
+            .map(|all| all.into_iter().filter(|(name, _)| is_chosen(name)).collect::<Vec<_>>());
     let is_unknown = |word: &&String| !alone.iter().chain(&beside).any(|(name, _)| name.contains(word.as_str()));
     if let Some(word) = words.iter().find(is_unknown) {
         eprintln!("No scenario has {word:?} in its name. tests/e2e/tests/e2e/scenarios.rs lists them.");
@@ -57,7 +60,7 @@ fn main() -> ExitCode {
     let jobs = std::env::var("E2E_JOBS").map_or(JOBS, |jobs| jobs.parse().expect("E2E_JOBS is a number"));
     println!("{}", kube::version());
     Operator.install();
-    let is_green = [run(alone, 1), run(beside, jobs.max(1))] == [true; 2];
+    let is_green = [run(alone, 1), run(beside, jobs.max(1)), run(scenarios::LAST.to_vec(), 1)] == [true; 3];
     report::print();
     if is_green { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

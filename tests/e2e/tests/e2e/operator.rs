@@ -90,11 +90,13 @@ impl Operator {
 
     /// How many passes all operators have made.
     pub fn passes(&self) -> u64 {
-        let page = |pod: &String| {
-            let path = format!("/api/v1/namespaces/{HOME}/pods/{pod}:8080/proxy/metrics");
-            kube::counted(&kubectl(&["get", "--raw", &path]), "driftkv_operator_passes_total ", "")
-        };
-        self.pods().iter().map(page).sum()
+        kube::counted(&self.metrics(), "driftkv_operator_passes_total ", "")
+    }
+
+    /// The metrics of all operators. One that is just ending may have none.
+    pub fn metrics(&self) -> String {
+        let path = |pod: &String| format!("/api/v1/namespaces/{HOME}/pods/{pod}:8080/proxy/metrics");
+        self.pods().iter().map(|pod| kube::try_kubectl(&["get", "--raw", &path(pod)]).out).collect()
     }
 
     /// The last log lines of the operators.

@@ -6,9 +6,9 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, SystemTime};
 
-use driftkv_proto::client::{Caller, admin_as};
+use driftkv_proto::client::{Caller, Connector, Credentials, admin_as};
 use driftkv_proto::v1::{ApplyFaultsRequest, FaultStatus, GetFaultsRequest};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use crate::kube::kubectl;
 use crate::site::TestCluster;
@@ -49,6 +49,14 @@ impl Probe {
     /// Asks the node for its faults, with this token.
     pub fn faults_as(&self, token: Option<&str>) -> Result<FaultStatus, Status> {
         self.ask(token, async |mut admin| admin.get_faults(GetFaultsRequest {}).await.map(tonic::Response::into_inner))
+    }
+
+    /// Whether the node of a secured cluster with this CA accepts an admin token.
+    pub fn accepts(&self, ca: &str, token: &str) -> bool {
+        let connector = Connector::default().with_credentials(Credentials::new(ca, Some(token)).unwrap());
+        let ask = async { connector.admin(&self.address).unwrap().get_faults(GetFaultsRequest {}).await };
+        let answer = tokio::runtime::Runtime::new().unwrap().block_on(ask);
+        answer.inspect_err(|refusal| assert_eq!(refusal.code(), Code::Unauthenticated, "{refusal}")).is_ok()
     }
 
     /// The state of the experiment `id` on the node, and when it was read. Empty: the node does not

@@ -26,6 +26,7 @@ mod scheduled;
 mod secured;
 mod sessions;
 mod shop;
+mod sickness;
 mod volumes;
 
 /// A scenario. It panics if it fails.
@@ -60,7 +61,18 @@ pub const CSI: &[(&str, Scenario)] = &[
     ("csi: retention during a restore", restorable::retention_during_a_restore),
     ("csi: shrunk during a move", restorable::shrunk_during_a_move),
     ("csi: a retained backup outlives its namespace", restorable::after_the_namespace),
+    ("csi: sick nodes leave the Service while the operator is away", sickness::without_operator),
 ];
+
+/// The scenarios with that driver that keep to their own namespaces.
+pub const CSI_SIDE_BY_SIDE: &[(&str, Scenario)] = &[
+    ("csi: a revocation, a backup and its restore beside a sick pod", sickness::unable_to_start),
+    ("csi: sick links cut one node off, and then all", sickness::cut_off),
+    ("csi: a node that leaves fails no client of the Service", sickness::shrinking),
+];
+
+/// What ends every run, whichever scenarios were chosen.
+pub const LAST: &[(&str, Scenario)] = &[("no metric of a deleted cluster is left", life::metrics_end)];
 
 /// The scenarios of `tests/e2e/run --closed`, which wait for many Secrets to reach their pods. They run alone, too.
 pub const CLOSED: &[(&str, Scenario)] = &[
@@ -92,6 +104,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("members: lost volumes are replaced", members::lost_volumes),
     ("members: a machine is gone with its volume", members::lost_machine),
     ("chaos: a kill in a restart, once; ids are used up", chaos::kill_and_ids),
+    ("chaos: the short annotations delay, drop and end", chaos::short_annotations),
     ("chaos: removed heals; rollouts wait", chaos::ends),
     ("kubectl driftkv: the plugin and its dashboard", plugin::plugin_commands),
     ("examples", chart::examples),

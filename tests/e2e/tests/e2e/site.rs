@@ -1,7 +1,7 @@
 //! The place of a scenario: a namespace with a cluster.
 
 use std::cell::RefCell;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
@@ -16,6 +16,8 @@ thread_local! {
 const ROAMING: &str = "roaming";
 /// How long anything may take that has no wanted time.
 pub const PATIENCE: Duration = Duration::from_secs(180);
+/// An operator that has work makes a pass every second.
+const REST: Duration = Duration::from_millis(2_500);
 
 /// The image that clusters start with.
 pub fn image() -> String {
@@ -216,8 +218,21 @@ impl TestCluster {
         });
     }
 
-    /// Deletes the namespace, without waiting.
+    /// Waits until the operator has left the KVCluster alone for a while.
+    pub fn rests(&self) {
+        let (mut last, mut since) = (self.get(), Instant::now());
+        eventually("the operator rests", PATIENCE, || {
+            let now = self.get();
+            if now != last {
+                (last, since) = (now, Instant::now());
+            }
+            last.as_ref().filter(|_| since.elapsed() < REST).map_or(Ok(()), |last| Err(last["status"].to_string()))
+        });
+    }
+
+    /// Checks that the operator rests, and deletes the namespace without waiting for that.
     pub fn end(&self) {
+        self.rests();
         kubectl(&["delete", "namespace", &self.namespace, "--wait=false"]);
         OPEN.with_borrow_mut(|open| open.retain(|open| *open != self.namespace));
     }

@@ -8,6 +8,7 @@ mod config;
 mod connections;
 mod crates;
 mod damage;
+mod draining;
 mod faults;
 mod file_systems;
 mod full_disk;

@@ -4,12 +4,14 @@
 
 use driftkv_proto::faults::{Experiment, Fault, ParseError, Refusal};
 
-use super::{ChaosPlan, REFUSED, SOON, Scene, Verdict, after, for_nodes, hash, kills, micro, verdict};
+use super::{ChaosPlan, OPEN, REFUSED, SOON, Scene, Verdict, after, for_nodes, hash, kills, micro, verdict};
 use crate::controller::reason::Reason;
 use crate::crd::{ChaosPhase, ChaosStatus, ChaosTarget};
 
 /// How many ids of earlier experiments are remembered.
 const PAST_MAX: usize = 32;
+/// How long a node may need to become ready after an experiment.
+const RECOVERY_MS: u64 = 20_000;
 
 /// Judges the experiment that the annotation asks for, while none is under way.
 pub(super) fn judge(scene: &Scene<'_>, wanted: Option<Result<Experiment, ParseError>>) -> ChaosPlan {
@@ -29,11 +31,22 @@ pub(super) fn judge(scene: &Scene<'_>, wanted: Option<Result<Experiment, ParseEr
             let status = begin(scene, &experiment);
             ChaosPlan { verdict: Some(verdict(&status)), status: Some(status), acts: Vec::new(), again: Some(SOON) }
         }
+        Err((Reason::ChaosBlastRadius, _)) if is_recovering(scene) => {
+            let message = "The experiment waits until all nodes have recovered from the last one.".to_owned();
+            let verdict = Verdict { holds: None, reason: Reason::ChaosRequested, message };
+            ChaosPlan { status: recorded, verdict: Some(verdict), acts: Vec::new(), again: Some(OPEN) }
+        }
         Err((reason, why)) => {
             let verdict = Verdict { holds: Some(false), reason, message: format!("Nothing was injected: {why}") };
             ChaosPlan { status: recorded, verdict: Some(verdict), acts: Vec::new(), again: Some(REFUSED) }
         }
     }
+}
+
+/// Whether a node may be unready only because the last experiment has cut it off.
+fn is_recovering(scene: &Scene<'_>) -> bool {
+    scene.recorded.is_some_and(|last| scene.now < after(last.counted_at.0, RECOVERY_MS).0)
+        && scene.nodes.values().any(|view| !view.is_ready && view.faults.is_ok())
 }
 
 fn check(scene: &Scene<'_>, experiment: &Experiment) -> Result<(), (Reason, String)> {

@@ -13,6 +13,7 @@ use crate::controller::plan::members::serving;
 use crate::controller::plan::{Inputs, REFUSED, Step};
 use crate::controller::reason::Reason;
 use crate::crd::{KVClusterStatus, RegionStatus};
+use crate::spec::{RegionSpec, SecurityMode};
 
 /// The type of the condition that says whether all other regions are current.
 pub const SHARED: &str = "Shared";
@@ -116,7 +117,8 @@ pub(in crate::controller::plan) fn condition(inputs: &Inputs<'_>, step: Option<&
     Some(match reasons.first() {
         None => draft(SHARED, None, Reason::RegionUnknown, "The nodes have not been told of other regions yet."),
         Some(&reason) => {
-            let holds = (reason != Reason::RegionUnknown).then_some(reason == Reason::RegionsCurrent);
+            let holds = (reason != Reason::RegionUnknown)
+                .then_some(matches!(reason, Reason::RegionsCurrent | Reason::RegionCaOutdated));
             draft(SHARED, holds, reason, sentences.join(" "))
         }
     })
@@ -137,6 +139,11 @@ fn standing(inputs: &Inputs<'_>, region: &RegionStatus) -> (Reason, String) {
     let reason = reasons.iter().find(|(word, _)| word == state).map_or(Reason::RegionUnknown, |(_, reason)| *reason);
     let mut message = match reason {
         Reason::RegionUnknown => format!("No node reports on {name}."),
+        Reason::RegionGivenUp if is_given_up_by_restore(inputs, region) => format!(
+            "This cluster was restored from a backup, so it cannot share with {name} again. If {name} still runs, keep \
+             it, because it has the newer data. Export the buckets that only this cluster has, and replace this one by \
+             a new, empty cluster (docs/regions-lost.md). If {name} is lost too, a new cluster can take its place."
+        ),
         Reason::RegionGivenUp => {
             format!("{name} was given up, and waits for a new, empty cluster. Remove it from the spec if none comes.")
         }
@@ -153,8 +160,24 @@ fn standing(inputs: &Inputs<'_>, region: &RegionStatus) -> (Reason, String) {
     let shared = inputs.observed.layout.iter().flat_map(|layout| buckets_with(layout, name));
     match shared.into_iter().find(|(_, is_linked)| !is_linked).filter(|_| reason == Reason::RegionsCurrent) {
         Some((bucket, _)) => (Reason::RegionLinking, format!("{message} The bucket {bucket} is not linked yet.")),
+        None if reason == Reason::RegionsCurrent && has_outdated_ca(inputs, name) => {
+            (Reason::RegionCaOutdated, message)
+        }
         None => (reason, message),
     }
+}
+
+fn has_outdated_ca(inputs: &Inputs<'_>, region: &str) -> bool {
+    serving(inputs).flat_map(|(_, node)| &node.regions).any(|view| view.name == region && view.has_outdated_ca)
+}
+
+/// Whether the restore of this cluster has given `region` up, and no person.
+fn is_given_up_by_restore(inputs: &Inputs<'_>, region: &RegionStatus) -> bool {
+    let spec = &inputs.cluster.spec;
+    let gone = inputs.observed.layout.iter().flat_map(|layout| &layout.regions_gone).rfind(|it| it.name == region.name);
+    let is_in_spec = gone.is_some_and(|gone| spec.regions_gone().iter().any(|id| *gone.cluster_id == *id));
+    let do_nodes_say_so = region.problem.as_ref().is_some_and(|problem| problem.contains("restored from a backup"));
+    !is_in_spec && (spec.restore_from.is_some() || do_nodes_say_so)
 }
 
 /// The Secrets of regions that did not reach the nodes.
@@ -165,7 +188,15 @@ fn unusable_secrets(inputs: &Inputs<'_>, regions: &[RegionStatus]) -> Vec<(Reaso
     let unmounted = unmounted.filter(|region| is_cut_off(&region.name)).map(|region| {
         format!("The secret of {} has no effect, because only nodes with spec.security read one.", region.name)
     });
-    let all = inputs.observed.region_secret_problems.iter().cloned().chain(unmounted);
+    let is_required = spec.security.as_ref().is_some_and(|security| security.mode == SecurityMode::Required);
+    let unnamed = spec.regions.iter().filter(|it| it.secret.is_none() && is_required && is_cut_off(&it.name));
+    let unnamed = unnamed.map(|RegionSpec { name, .. }| {
+        format!(
+            "The entry of {name} in spec.regions has no field secret. Set it to the name of the Secret that `kubectl \
+             driftkv region secret` prints in {name}."
+        )
+    });
+    let all = inputs.observed.region_secret_problems.iter().cloned().chain(unmounted).chain(unnamed);
     all.map(|message| (Reason::RegionSecretUnusable, message)).collect()
 }
 

@@ -244,3 +244,40 @@ fn a_kvbackup_adopts_no_snapshots_of_a_backup_that_failed_under_its_hold() {
     assert_eq!([None, Some(Stage::Taken), Some(Stage::Completed)].map(reason), [Reason::BackupDone; 3]);
     assert_eq!(reason(Some(Stage::Requested)), Reason::BackupNameUsed);
 }
+
+#[test]
+fn a_backup_leaves_out_a_member_only_if_the_others_have_all_its_writes() {
+    let without = |change: fn(&mut World)| {
+        let mut world = World::serving();
+        world.observed.nodes.remove(&2);
+        world.pod(2).is_late = true;
+        change(&mut world);
+        step(world, 2, &[])
+    };
+    let step = without(|_| {});
+    assert_eq!((step.take, step.absentee), (vec![0, 1], Some(2)));
+    let obstacles: [fn(&mut World); 5] = [
+        |world| world.pod(2).is_late = false,
+        |world| world.cluster.spec.write_quorum = 1,
+        |world| world.cluster.spec.buckets = serde_json::from_value(json!([{"name": "a", "writeQuorum": 1}])).unwrap(),
+        |world| world.node(0).store.get_or_insert_default().keys_damaged = 1,
+        |world| world.layout().slots_left = 1,
+    ];
+    for step in obstacles.map(without) {
+        assert!(
+            step.take.is_empty() && step.message.contains("Away: demo-2.") && step.message.contains("export"),
+            "{step:?}"
+        );
+    }
+}
+
+#[test]
+fn a_member_that_returns_does_not_spoil_the_backup_that_left_it_out() {
+    let (mut world, mut snapshots) = (World::serving(), whole(|snapshot| snapshot.absentee = Some(0)));
+    snapshots.remove(&0);
+    (1..3).for_each(|ordinal| world.node(ordinal).hold = Some(BackupHold { id: HOLD, until_ms: 1 }));
+    assert_eq!(next_of(&world, RUNNING, &snapshots).reason, Reason::BackupTaken);
+    assert!(finish(&snapshots, Timestamp::UNIX_EPOCH).message.contains("2 VolumeSnapshots. It lacks demo-0"));
+    snapshots.remove(&1);
+    assert_eq!(finish(&snapshots, Timestamp::UNIX_EPOCH).reason, Reason::BackupFailed);
+}

@@ -279,3 +279,26 @@ fn a_restored_cluster_inherits_no_other_region() {
     assert_eq!((spec.get("regions"), &spec["region"]), (None, &json!("eu")));
     assert_eq!(spec["buckets"], json!([{"name": "carts"}]));
 }
+
+#[test]
+fn a_restored_region_asks_to_be_replaced_and_not_its_partner() {
+    let mut world = linked();
+    cut(&mut world, 60_000);
+    let us = &mut layout(&mut world).regions.as_mut().unwrap().regions[0];
+    let gone = Region { cluster_id: std::mem::take(&mut us.cluster_id), ..us.clone() };
+    layout(&mut world).regions_gone.push(gone);
+    world.cluster.spec.restore_from = Some("monday".to_owned());
+    let said = message(&world.plan(), SHARED);
+    assert!(said.contains("If us still runs, keep it") && !said.contains("us was given up"), "{said}");
+}
+
+#[test]
+fn an_outdated_ca_and_a_missing_field_secret_are_named() {
+    let mut world = linked();
+    views(&mut world).next().unwrap().has_outdated_ca = true;
+    assert_eq!(said(&world.plan(), SHARED), "True/RegionCaOutdated");
+    assert!(message(&world.plan(), SHARED).contains("region secret"));
+    cut(&mut world, 60_000);
+    world.cluster.spec.security = serde_json::from_value(json!({"mode": "Required"})).unwrap();
+    assert!(message(&world.plan(), SHARED).starts_with("The entry of us in spec.regions has no field secret."));
+}

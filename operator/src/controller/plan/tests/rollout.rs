@@ -213,8 +213,9 @@ fn a_full_index_is_reported_and_its_hints_do_not_hold_up_the_rollout_that_brings
     world.node(0).hints.push(HintStatus { target: 101, hints: 4, ..HintStatus::default() });
     assert_eq!(replaced(&world.plan()), None);
     world.node(1).index = Some(IndexStatus { bytes: 512 << 20, bytes_max: 512 << 20, is_full: true });
+    world.write_objects();
     let plan = world.plan();
-    assert_eq!((replaced(&plan), said(&plan, "Degraded").as_str()), (Some("demo-2"), "True/IndexFull"));
+    assert_eq!((replaced(&plan), said(&plan, "Degraded").as_str()), (Some("demo-1"), "True/IndexFull"));
     assert!(message(&plan, "Degraded").contains("demo-1 (512 MiB)"));
 }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::Value;
 
 use super::consents::{annotate, remove, rotate, rotated, says, stage};
+use super::plugin::plugin;
 use crate::kube::{condition, eventually, kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
@@ -62,6 +63,40 @@ pub fn timing_and_drops(_: &Operator) {
         mean + 3.0 * sigma
     ));
     assert!(seen > 200.0 && (dropped - mean).abs() <= 3.0 * sigma, "{dropped} of {seen}");
+    site.end();
+}
+
+pub fn short_annotations(_: &Operator) {
+    let site = stage("short");
+    let set = |annotations: &[&str]| {
+        let named: Vec<String> = annotations.iter().map(|it| format!("chaos.driftkv.io/{it}")).collect();
+        let words = ["annotate", "--overwrite", "kvcluster/demo", "-n", &site.namespace];
+        kubectl(&Vec::from_iter(words.into_iter().chain(named.iter().map(String::as_str))));
+    };
+    let is_everywhere = |state: &str| {
+        let id = site.seen()["status"]["chaos"]["id"].as_str().unwrap().to_owned();
+        assert_eq!([0, 4].map(|node| Probe::new(&site, node).state(&id).0), [state; 2]);
+    };
+    set(&["latency=fast"]);
+    report::say(says(&site, "ChaosInvalid", PATIENCE).0);
+    set(&["latency=100ms", "drop=5%"]);
+    says(&site, "ChaosInjected", PATIENCE);
+    let load = Load::start(&site, "disturbed");
+    load.warm_up();
+    let during = load.finish().p50_ms("put");
+    set(&["latency-", "drop-"]);
+    says(&site, "ChaosCleared", PATIENCE);
+    is_everywhere("cleared");
+    let [delayed, dropped] = ["delayed", "dropped"].map(|field| counted(&site, field));
+    report::say(format!("p50 of a put {during:.0} ms; {delayed} messages delayed, {dropped} dropped"));
+    assert!(during >= 200.0 && delayed > 1_000 && (delayed / 40..delayed / 10).contains(&dropped));
+
+    set(&["latency=100ms", "drop=5%", "for=5s"]);
+    says(&site, "ChaosEnded", PATIENCE);
+    is_everywhere("expired");
+    site.rests();
+    plugin(&site, &["chaos", "clear"]);
+    assert!(!site.seen()["metadata"]["annotations"].to_string().contains("chaos.driftkv.io"));
     site.end();
 }
 

@@ -207,6 +207,8 @@ fn policy(site: &TestCluster) {
         if said.is_ok { Err("it was taken".to_owned()) } else { Ok(said.error) }
     });
     assert!(words.contains("chaos.admissionPolicy"), "{words}");
+    let short = try_kubectl(&[&set[..6], &["chaos.driftkv.io/drop=5%", "--dry-run=server"]].concat());
+    assert!(short.error.contains("chaos.admissionPolicy"), "{short:?}");
     let engineer = [&dry[..], &["--as=somebody", "--as-group=chaos-engineers", "--as-group=system:masters"]].concat();
     let said = try_kubectl(&engineer);
     assert!(said.is_ok, "the group in the policy may write it: {}", said.error);

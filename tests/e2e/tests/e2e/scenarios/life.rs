@@ -171,3 +171,13 @@ pub fn namespace_deleted(_: &Operator) {
     let site = TestCluster::with_cluster("gone");
     wanted("a namespace with a cluster is gone", site.gone(), GONE);
 }
+
+/// An alert about a cluster needs one of these metrics, or one of its pods.
+pub fn metrics_end(operator: &Operator) {
+    eventually("the operators have forgotten the clusters of all scenarios", PATIENCE, || {
+        let page = operator.metrics();
+        let left = page.lines().find(|line| line.contains("namespace=\"e2e-"));
+        let silence = (!page.contains("driftkv_operator_leader 1")).then_some("no leader answers");
+        left.or(silence).map_or(Ok(()), |line| Err(line.to_owned()))
+    });
+}

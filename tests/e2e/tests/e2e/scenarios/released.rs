@@ -12,6 +12,7 @@ use crate::kube::{apply, eventually, helm, kubectl, list, try_kubectl};
 use crate::load::Load;
 use crate::operator::{self, HOME, Operator, RELEASE};
 use crate::report::say;
+use crate::secrets;
 use crate::site::{PATIENCE, TestCluster, image, name};
 
 /// The release that cannot open today's data directories.
@@ -37,6 +38,7 @@ pub fn upgrade(operator: &Operator) {
     let copies = backup::back_up(&site, &directories(&site));
     let scheduled = scheduled_backup(&site);
     credentials::secure(&site);
+    let url = (released != OLDER_FORMAT).then(|| add_redis(&site));
     let (ring, pods, load) = (site.ring(), site.uids(), Load::start(&site, "load"));
     helm(&["upgrade", RELEASE, &operator::chart(), "-n", HOME, "--reset-then-reuse-values", "--wait"]);
     run_by(&site, CURRENT);
@@ -44,6 +46,7 @@ pub fn upgrade(operator: &Operator) {
     assert!(site.uids().iter().all(|pod| !pods.contains(pod)), "every pod was replaced");
     assert_eq!(site.ring(), ring, "the same nodes and data");
     assert_eq!(load.finish().failed, 0, "the upgrade cost requests");
+    assert!(secrets::read(&site, "user-app").remove("redis-url") == url, "the upgrade has changed a redis-url");
     say(format!("three nodes went from {released} to {CURRENT}"));
     Load::check_again(&site, "load");
     credentials::unsecure(&site);
@@ -55,6 +58,14 @@ pub fn upgrade(operator: &Operator) {
     change_only_the_image(&site, &chart, released);
     site.end();
     operator.install();
+}
+
+/// Gives the cluster two databases. Returns the URL of its user.
+fn add_redis(site: &TestCluster) -> String {
+    let patch = "spec: {redis: {databases: [{number: 3, bucket: a, allow: []}, {number: 0, bucket: b, allow: []}]}}";
+    kubectl(&["patch", "kvcluster/demo", "-n", &site.namespace, "--type=merge", "-p", patch]);
+    site.ready(PATIENCE);
+    secrets::read(site, "user-app").remove("redis-url").expect("a URL")
 }
 
 /// Has a schedule make one backup, whose snapshots are empty. Returns its name.

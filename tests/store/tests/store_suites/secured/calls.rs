@@ -154,6 +154,7 @@ fn admin_rows(bootstrap: v1::BootstrapRequest) -> Vec<Row> {
         // A leaderless node that serves has reasons of its own to refuse these.
         admin("Lead", Code::FailedPrecondition, v1::LeadRequest { expected_version: 1 }.encode_to_vec()),
         admin("SyncRegion", Code::FailedPrecondition, Vec::new()),
+        admin("Drain", Code::FailedPrecondition, Vec::new()),
         admin("StartAnew", Code::FailedPrecondition, v1::StartAnewRequest { incarnation: 1 }.encode_to_vec()),
         admin("Restore", Code::FailedPrecondition, restore.encode_to_vec()),
     ]);

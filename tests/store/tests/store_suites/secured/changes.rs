@@ -1,5 +1,7 @@
 //! Certificates, tokens and the mode change while a cluster serves.
 
+use std::process::Command;
+
 use driftkv_client::v1::{ErrorCode, GetRequest, Intent, ReadMode};
 use driftkv_client::{Connector, Credentials, GetOptions, PutOptions, Session};
 use driftkv_harness::cluster::keyring::{Keyring, now};
@@ -171,4 +173,32 @@ async fn an_unsecured_cluster_is_secured_node_by_node_and_opened_again_only_thro
         cluster.all_reach_each_other().await;
     }
     assert_eq!(anonymous.get("carts", "k", GetOptions::default()).await.unwrap().siblings[0].value, "2");
+}
+
+#[tokio::test]
+async fn a_node_that_returns_refuses_a_revoked_token_before_it_has_the_new_folder() {
+    let mut keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.secure(Shape::of(3))).await;
+    cluster.all_reach_each_other().await;
+    let old = Credentials::new(&keyring.current.ca_pem(), Some(&keyring.token("shop"))).unwrap();
+    let (old, absent) = (Connector::default().with_credentials(old), &cluster.nodes[0]);
+    let open = async || old.session(&absent.client.to_string(), 1).await;
+    let signal =
+        |name: &str| assert!(Command::new("kill").args([name, &absent.pid().to_string()]).status().unwrap().success());
+    keyring.spec.users[0].tokens = vec![2];
+    assert!(keyring.step(&cluster).await && open().await.is_ok());
+
+    signal("-STOP");
+    for node in &cluster.nodes[1..] {
+        keyring.hand_to(&node.name);
+        keyring.confirmed_by(node).await;
+        eventually("the link has broken", async || node.status().await?.peers.into_iter().find(|it| !it.is_connected))
+            .await;
+    }
+    signal("-CONT");
+    eventually("the token is refused", async || open().await.err().filter(|it| it.code == ErrorCode::Unauthenticated))
+        .await;
+    keyring.hand_to(&absent.name);
+    keyring.confirmed_by(absent).await;
+    keyring.connector("shop").session(&absent.client.to_string(), 1).await.unwrap();
 }

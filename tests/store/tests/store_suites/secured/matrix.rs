@@ -337,6 +337,7 @@ impl Site {
             "Lead",
             "Meet",
             "StartAnew",
+            "Drain",
             "Hold",
             "Restore",
             "Peek",

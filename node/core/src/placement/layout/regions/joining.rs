@@ -97,24 +97,27 @@ impl Regions {
         } else if greeting.name != name {
             format!("the cluster at {address} is the region {:.32}, not {name}; correct the address", greeting.name)
         } else if self.gone.iter().any(|(_, identity)| has_cluster(identity)) {
-            let why = if self.is_restored {
-                "this cluster was restored from a backup, which ends all sharing with"
-            } else {
-                "this region has given up"
-            };
-            format!("{why} the cluster {cluster}; only a new, empty cluster can become {name}")
+            match self.is_restored {
+                true => format!(
+                    "this cluster was restored from a backup, which ends all sharing with the cluster {cluster}; {name} still runs and may have newer data, so keep it, export what only this cluster has, and replace this one by a new, empty cluster"
+                ),
+                false => format!(
+                    "this region has given up the cluster {cluster}; only a new, empty cluster can become {name}"
+                ),
+            }
         } else if let Some(known) = region.identity.filter(|known| *known != greeting.identity) {
             let other =
                 if has_cluster(&known) { "a restored copy of it".to_owned() } else { format!("the cluster {cluster}") };
+            let then = if has_cluster(&known) { " and replace that copy by a new, empty cluster" } else { "" };
             format!(
-                "{name} is the cluster {}, but {address} leads to {other}; correct the address, or give {name} up",
+                "{name} is the cluster {}, but {address} leads to {other}; correct the address, or give {name} up{then}",
                 known.cluster
             )
         } else if self.others.iter().any(|(other, it)| other != name && it.identity.as_ref().is_some_and(has_cluster)) {
             format!("the cluster {cluster} at {address} is a copy of another region; {name} needs a cluster of its own")
         } else if greeting.has_given_up {
             format!(
-                "{name} has given this region up, so what is written here stays here; replace this cluster by a new, empty one, or give {name} up too"
+                "{name} has given this region up, so what is written here stays here; export that and replace this cluster by a new, empty one, or give {name} up too"
             )
         } else if greeting.buckets.values().any(is_another_me) {
             format!("{name} knows another cluster as {me}; if that one is lost, give it up there")
@@ -173,7 +176,7 @@ impl Regions {
             let (ours, is_newcomer) = (self.sharers(sharing), self.is_newcomer(sharing));
             if stage == Stage::Declared && !is_newcomer && !theirs.is_newcomer {
                 return Some(format!(
-                    "{name} and {me} have both shared the bucket {bucket} before, or were restored, so deleted values could return; replace one of them by a new, empty cluster"
+                    "{name} and {me} have both shared the bucket {bucket} before, or were restored, so deleted values could return; export the one with the older data, and replace it by a new, empty cluster"
                 ));
             }
             let is_linked = stage == Stage::Linked && theirs.is_linked;

@@ -105,7 +105,8 @@ fn update(eu: &TestCluster, us: &TestCluster) {
     say(format!("current {} s after a rolling update", both_current(eu, us)));
 }
 
-/// Nobody copies a Secret again, because the old CA vouches for the new one. New pods prove that with new handshakes.
+/// The link lasts, because the old CA vouches for the new one. New pods prove that with new handshakes. Both regions
+/// ask for the Secret of the other all the same.
 fn replace_cas(eu: &TestCluster, us: &TestCluster) {
     let replace = |site: &TestCluster| {
         let old = secrets::read(site, "node")["ca.crt"].clone();
@@ -117,7 +118,9 @@ fn replace_cas(eu: &TestCluster, us: &TestCluster) {
     in_second(|| replace(us));
     change(eu, json!({"image": image()}));
     eu.ready(2 * PATIENCE);
-    say(format!("current {} s after both CAs were replaced", both_current(eu, us)));
+    in_second(|| shared(us, "RegionCaOutdated"));
+    say(shared(eu, "RegionCaOutdated").0);
+    link(eu, us);
 }
 
 /// Each key of `bucket` with its values.
