@@ -528,6 +528,13 @@ spec:
                           x-kubernetes-validations:
                           - message: the bucket of a database must be a whole name, without spaces or any of * , ; =
                             rule: self.matches('^[^*,;=[:space:][:cntrl:]]+$')
+                        defaultFor:
+                          description: >-
+                            The users whose `redis-url` names this database, although they may use others
+                            too. It gives them no rights.
+                          items:
+                            type: string
+                          type: array
                         number:
                           description: What `SELECT` and URLs call it, from 0 to 255.
                           maximum: 255

@@ -41,6 +41,7 @@ pub struct Drain(Arc<State>);
 struct State {
     is_asked_by_core: AtomicBool,
     is_cut_off: AtomicBool,
+    is_full: AtomicBool,
     by_probe: Evidence,
     by_operator: Evidence,
     reconnects: watch::Sender<()>,
@@ -68,6 +69,11 @@ impl Drain {
             || (self.is_cut_off() && (by_probe.is_valid() || by_operator.is_valid()))
     }
 
+    /// Whether this node drains and will fail its clients. A full one goes on serving them.
+    pub fn is_urgent(&self) -> bool {
+        self.is_active() && !self.0.is_full.load(Ordering::Relaxed)
+    }
+
     /// Whether this node reaches too few peers for a quorum.
     pub fn is_cut_off(&self) -> bool {
         self.0.is_cut_off.load(Ordering::Relaxed)
@@ -75,6 +81,7 @@ impl Drain {
 
     /// Takes what core knows.
     pub fn follow(&self, should_drain: bool, health: Health) {
+        self.0.is_full.store(matches!(health, Health::DiskFull | Health::IndexFull), Ordering::Relaxed);
         self.0.is_asked_by_core.store(should_drain, Ordering::Relaxed);
         self.0.is_cut_off.store(health == Health::CutOff, Ordering::Relaxed);
     }

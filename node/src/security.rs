@@ -132,10 +132,13 @@ impl Security {
         if self.is_required() { self.0.state.borrow().rules.revoked.clone() } else { Vec::new() }
     }
 
-    /// Refuses the tokens that a peer has dropped, until this node's own files have had time to follow.
-    pub fn suspend(&self, hashes: &[String]) {
-        if self.is_required() && self.0.state.send_if_modified(|state| state.rules.suspend(hashes)) {
-            tracing::warn!("a peer has revoked tokens that this node's files still have; they are refused for now");
+    /// Refuses the tokens that a peer has dropped, for as long as its handshakes name them.
+    pub fn suspend(&self, peer: u64, hashes: &[String], takes_new: bool) {
+        if self.is_required() && self.0.state.send_if_modified(|state| state.rules.suspend(peer, hashes, takes_new)) {
+            tracing::warn!(
+                "a peer has revoked tokens that this node's files still have, so they are refused. Give all nodes \
+                 the same files. If the tokens should be valid, then restart this node"
+            );
         }
     }
 

@@ -13,8 +13,10 @@ use driftkv_proto::peer::QUORUM_SERVICE;
 use driftkv_proto::v1::{admin_server, kv_server};
 use tokio::sync::watch;
 use tokio::time::timeout;
+use tonic::{Request, Response, Status};
 use tonic_health::ServingStatus;
-use tonic_health::pb::health_server::HealthServer;
+use tonic_health::pb::health_server::{self, HealthServer};
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use tonic_health::server::{HealthReporter, HealthService};
 
 use crate::drain::Drain;
@@ -49,8 +51,9 @@ impl Health {
     }
 
     /// The health service. Any number of ports may have one.
-    pub fn service(&self) -> HealthServer<HealthService> {
-        HealthServer::new(HealthService::from_health_reporter(self.reporter.clone()))
+    pub fn service(&self) -> HealthServer<HealthApi> {
+        let reported = HealthService::from_health_reporter(self.reporter.clone());
+        HealthServer::new(HealthApi { reported, drain: self.drain.clone() })
     }
 
     /// Reports every change until the engine ends. Then it reports that the node is neither alive
@@ -60,8 +63,8 @@ impl Health {
         loop {
             let is_alive = !self.liveness.is_stuck();
             let is_serving = *self.serving.borrow_and_update();
-            let is_ready = is_alive && is_serving && !self.syncing.is_stuck() && !self.drain.is_active();
-            let has_quorum = is_ready && !self.drain.is_cut_off();
+            let is_ready = is_alive && is_serving && !self.syncing.is_stuck() && !self.drain.is_urgent();
+            let has_quorum = is_ready && !self.drain.is_active() && !self.drain.is_cut_off();
             if has_quorum != had_quorum {
                 self.report(&[QUORUM_SERVICE], has_quorum).await;
             }
@@ -85,6 +88,34 @@ impl Health {
         for service in services {
             self.reporter.set_service_status(*service, status).await;
         }
+    }
+}
+
+/// Tells only Kubernetes that a full node drains, because the `ping` of released clients asks the same question.
+/// A service name of its own would restart all pods, and older nodes would not know it.
+#[derive(Debug)]
+pub struct HealthApi {
+    reported: HealthService,
+    drain: Drain,
+}
+
+#[tonic::async_trait]
+impl health_server::Health for HealthApi {
+    type WatchStream = <HealthService as health_server::Health>::WatchStream;
+
+    async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
+        let is_kubelet =
+            request.metadata().get("user-agent").is_some_and(|it| it.as_bytes().starts_with(b"kube-probe/"));
+        let is_drained = is_kubelet && READY.contains(&request.get_ref().service.as_str()) && self.drain.is_active();
+        let mut response = self.reported.check(request).await?;
+        if is_drained {
+            response.get_mut().set_status(ServingStatus::NotServing.into());
+        }
+        Ok(response)
+    }
+
+    async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
+        self.reported.watch(request).await
     }
 }
 

@@ -14,9 +14,9 @@ use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::NamedService;
 use tonic_health::pb::health_server::HealthServer;
-use tonic_health::server::HealthService;
 use tonic_reflection::server::{v1, v1alpha};
 
+use super::health::HealthApi;
 use super::reflection::Reflection;
 use super::request_budget::STREAMS;
 use super::{replies, status};
@@ -34,7 +34,7 @@ type Response = http::Response<Body>;
 /// A port that serves `S`, health and reflection.
 pub struct Port<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> {
     service: S,
-    health: HealthServer<HealthService>,
+    health: HealthServer<HealthApi>,
     reflection: Reflection<R, A>,
     streams: Arc<Semaphore>,
     shares: Shares,
@@ -42,7 +42,7 @@ pub struct Port<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> {
 
 impl<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> Port<S, R, A> {
     /// Serves all three.
-    pub fn new(service: S, health: HealthServer<HealthService>, reflection: Reflection<R, A>) -> Self {
+    pub fn new(service: S, health: HealthServer<HealthApi>, reflection: Reflection<R, A>) -> Self {
         let reflection = Reflection {
             v1: reflection.v1.max_decoding_message_size(QUESTION_BYTES_MAX),
             v1alpha: reflection.v1alpha.max_decoding_message_size(QUESTION_BYTES_MAX),
@@ -121,7 +121,7 @@ where
         if name == S::NAME || (name == regions_server::SERVICE_NAME && S::NAME == kv_server::SERVICE_NAME) {
             return Box::pin(self.service.call(request));
         }
-        if name == HealthServer::<HealthService>::NAME {
+        if name == HealthServer::<HealthApi>::NAME {
             return self.health.call(request);
         }
         if name == v1::ServerReflectionServer::<R>::NAME {

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use driftkv_core::effect::Health;
@@ -26,6 +27,8 @@ pub type Back = mpsc::Sender<Result<PeerFrame, Status>>;
 
 /// How many frames may wait on a stream on which another node called us.
 pub const ANSWERS_MAX: usize = 256;
+/// A new process counts as working. After so long, it has met its peers or knows that it is cut off.
+const FIRST_HANDSHAKES: Duration = Duration::from_secs(60);
 
 /// What this node's handshakes say. All streams share it.
 pub struct Identity {
@@ -35,6 +38,7 @@ pub struct Identity {
     pub security: Option<Security>,
     incarnation: Incarnation,
     process: Process,
+    started: Instant,
     synced: AtomicU64,
     known: RwLock<Option<Arc<Known>>>,
     /// The newest stream on which each node called us.
@@ -80,6 +84,7 @@ impl Identity {
             security,
             incarnation,
             process,
+            started: Instant::now(),
             synced: AtomicU64::new(0),
             known: RwLock::new(None),
             callers: Mutex::new(BTreeMap::new()),
@@ -172,8 +177,8 @@ impl Identity {
     /// Takes the revocations in an accepted handshake if this node was away, and so may have missed them.
     /// Any other node trusts its own files more than those of a peer.
     pub fn hear_revocations(&self, theirs: &Handshake, own_health: Health) {
-        let was_away = matches!(own_health, Health::CutOff | Health::InMinority | Health::Recovering);
-        self.security.iter().filter(|_| was_away).for_each(|security| security.suspend(&theirs.revoked));
+        let was_away = own_health != Health::Working || self.started.elapsed() < FIRST_HANDSHAKES;
+        self.security.iter().for_each(|security| security.suspend(theirs.incarnation, &theirs.revoked, was_away));
     }
 
     /// Judges the other side's half of a handshake.

@@ -1,10 +1,9 @@
 //! The mode, the users and the administrator, arranged so that a token is found by its hash.
 //! Invariant: no token is kept or compared, so the time of a lookup reveals nothing about one.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 
 use driftkv_core::quota::{Quota, UserQuota};
 use driftkv_proto::security::folder::ACCESS;
@@ -16,8 +15,6 @@ use ring::hmac;
 const PAGE_KEY_BYTES_MIN: usize = 32;
 /// How many revoked tokens are remembered for peers that return.
 const REVOKED_MAX: usize = 256;
-/// Kubernetes updates the files of a pod well within this time. After it, only the files count.
-const SUSPENSION: Duration = Duration::from_secs(600);
 
 pub(super) struct Rules {
     pub(super) mode: Mode,
@@ -27,8 +24,8 @@ pub(super) struct Rules {
     holders: HashMap<String, Holder>,
     /// The hashes of the tokens that earlier rules had, the newest first.
     pub(super) revoked: Vec<String>,
-    /// Until when a token is refused because a peer has revoked it.
-    suspended: HashMap<String, Instant>,
+    /// The tokens that are refused because peers have revoked them, with the incarnations of those peers.
+    suspended: HashMap<String, BTreeSet<u64>>,
 }
 
 /// Whose a token is.
@@ -97,15 +94,20 @@ impl Rules {
     }
 
     pub(super) fn holder(&self, hash: &str) -> Option<Holder> {
-        let is_suspended = self.suspended.get(hash).is_some_and(|until| Instant::now() < *until);
-        self.holders.get(hash).filter(|_| !is_suspended).cloned()
+        self.holders.get(hash).filter(|_| !self.suspended.contains_key(hash)).cloned()
     }
 
-    /// Returns whether any of these tokens was valid until now.
-    pub(super) fn suspend(&mut self, hashes: &[String]) -> bool {
-        let valid: Vec<&String> = hashes.iter().filter(|hash| self.holder(hash).is_some()).collect();
-        self.suspended.extend(valid.iter().map(|hash| ((*hash).clone(), Instant::now() + SUSPENSION)));
-        !valid.is_empty()
+    /// Takes the revocations of `peer` in place of its earlier ones. Returns whether a token was valid until now.
+    pub(super) fn suspend(&mut self, peer: u64, hashes: &[String], takes_new: bool) -> bool {
+        self.suspended.retain(|hash, peers| {
+            peers.retain(|it| *it != peer || hashes.contains(hash));
+            !peers.is_empty()
+        });
+        let before = self.suspended.len();
+        for hash in hashes.iter().filter(|hash| takes_new && self.holders.contains_key(*hash)) {
+            self.suspended.entry(hash.clone()).or_default().insert(peer);
+        }
+        self.suspended.len() > before
     }
 
     pub(super) fn uses(&self) -> Vec<v1::TokenUse> {

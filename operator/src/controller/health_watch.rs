@@ -65,13 +65,13 @@ impl HealthWatch {
 }
 
 impl Watched {
-    /// Returns whether the health of a node has changed.
+    /// Returns whether the health of a node has changed, or a node has fallen silent.
     async fn poll(&self) -> bool {
         let answers = join_all(self.nodes.iter().map(|node| self.ask(node))).await;
         let others_serve = answers.iter().flatten().any(|health| *health < Health::CutOff);
         let (mut advice, mut has_changed) = (Vec::new(), false);
         for (node, health) in self.nodes.iter().zip(answers) {
-            has_changed |= health.is_some_and(|health| health != node.health);
+            has_changed |= health != Some(node.health);
             if health == Some(Health::CutOff) {
                 let request = DrainRequest { incarnation: node.incarnation, others_serve };
                 advice.push(self.admin.drain(&node.address, request));

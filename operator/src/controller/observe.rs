@@ -100,6 +100,8 @@ pub struct Observed {
     pub is_node_secret_lost: bool,
     /// Why the Secrets of other regions did not reach the nodes.
     pub region_secret_problems: Vec<String>,
+    /// The users whose `redis-url` has kept another database than a new one would name, with its number.
+    pub kept_databases: Vec<(String, u32)>,
     /// Whether each cluster that the spec gives up, and that the layout still has, may go now.
     pub give_ups: BTreeMap<ClusterId, GiveUp>,
     /// What replacing volumes needs to know. `None`: nobody has asked for that, or volumes were not read.
@@ -122,8 +124,22 @@ impl Observed {
         if self.silent.get(&ordinal).is_some_and(|why| why.contains(Health::STALLED_ERROR)) {
             return self.pods.get(&ordinal).filter(|pod| !pod.is_ready).map(|_| Health::Stalled);
         }
+        if self.pods.get(&ordinal).is_some_and(|pod| pod.is_ready && self.stays_silent(pod)) {
+            return Some(Health::CutOff);
+        }
         let node = self.nodes.get(&ordinal).filter(|node| node.state() == NodeState::Serving)?;
         Some(health_of(node)).filter(|health| *health > Health::InMinority)
+    }
+
+    /// Whether the node of this pod has missed more than one answer, so that nothing urgent should wait for it.
+    ///
+    /// Readiness cannot tell. A full node is unready, and one without a network passes the probe of its own machine.
+    pub fn stays_silent(&self, pod: &PodView) -> bool {
+        let serving = self.nodes.values().filter(|node| node.state() == NodeState::Serving);
+        let views: Vec<_> = serving.flat_map(|node| &node.peers).filter(|peer| peer.name == pod.name).collect();
+        let is_missed = views.iter().all(|peer| !peer.is_reachable || peer.health() == Health::Stalled);
+        let is_known = pod.is_late || (pod.is_ready && !pod.is_deleting && !views.is_empty());
+        !self.nodes.contains_key(&pod.ordinal) && is_missed && is_known
     }
 
     /// Whether this pod counts towards the quorum of a write.

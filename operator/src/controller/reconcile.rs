@@ -263,6 +263,7 @@ async fn want(
     objections.extend(set.zip(error).map(|(set, error)| Objection::new(set, error.reason(), error.to_string())));
     let inexact = set.zip(plan::lacks_per_region(cluster, observed));
     objections.extend(inexact.map(|(set, message)| Objection::new(set, Reason::InvalidSpec, message)));
+    observed.kept_databases.clone_from(&secured.kept_databases);
     observed.region_secret_problems.clone_from(&secured.region_secret_problems);
     (observed.objections, observed.is_node_secret_lost) = (objections, secured.is_node_secret_lost);
     if let Some(config) = wanted.iter().find(|wanted| wanted.kind == Kind::ConfigMap) {

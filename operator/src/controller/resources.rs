@@ -25,7 +25,7 @@ use super::reason::Reason;
 use crate::crd::KVCluster;
 use crate::spec::{KVClusterSpec, Optional};
 
-pub use config::{config_name, config_text, has_database};
+pub use config::{config_name, config_text, has_database, has_write_quorum_of_one};
 pub use folder::{FOLDER, has_folder};
 
 /// An object as it should be.

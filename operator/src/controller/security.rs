@@ -73,11 +73,13 @@ pub struct Outcome {
     pub is_node_secret_lost: bool,
     /// Why the Secrets of other regions did not reach the nodes.
     pub region_secret_problems: Vec<String>,
+    /// The users whose `redis-url` has kept another database than a new one would name, with its number.
+    pub kept_databases: Vec<(String, u32)>,
     /// The first thing that went wrong.
     pub error: Option<Error>,
     /// When the next step may be due.
     pub again: Option<Duration>,
-    /// Why a template for the Secret of a user is not applied. That says nothing about security.
+    /// Why a template or a database is not applied to the Secret of a user. That says nothing about security.
     refused_template: Option<Error>,
     /// What the status remembers from now on.
     ca_generation: Option<u32>,
@@ -245,7 +247,9 @@ impl Step<'_> {
             verdict::judge(self.cluster, credentials, self.seen.as_ref(), admin.as_ref(), now),
         );
         let mut templated = self.cluster.spec.templates.user_secrets.keys();
-        self.outcome.refused_template = templated.find_map(|user| SecretTemplate::of(self.cluster, user).err());
+        self.outcome.refused_template = templated
+            .find_map(|user| SecretTemplate::of(self.cluster, user).err())
+            .or_else(|| self.refused_default(credentials));
         Ok(())
     }
 
@@ -293,6 +297,7 @@ impl Step<'_> {
             let write = found.and_then(|found| match files.get_mut(&user) {
                 Some(files) => {
                     let url = self.redis_url(credentials, &user, found.as_ref());
+                    self.note_kept_database(credentials, &user, url.as_deref());
                     files.0.extend(url.map(|url| (REDIS_URL.to_owned(), url)));
                     self.secrets.change_user(&user, found.as_ref(), files)
                 }

@@ -106,7 +106,7 @@ pub async fn ensure(client: &Client, cluster: &KVCluster, may_write: bool) -> Re
 pub(super) fn awaits_answer(observed: &Observed) -> bool {
     let is_stalled = |ordinal| observed.silent.get(ordinal).is_some_and(|why| why.contains(Health::STALLED_ERROR));
     let mut silent = observed.pods.values().filter(|pod| !observed.nodes.contains_key(&pod.ordinal));
-    silent.any(|pod| pod.is_running && !pod.is_late && !is_stalled(&pod.ordinal))
+    silent.any(|pod| pod.is_running && !pod.is_late && !observed.stays_silent(pod) && !is_stalled(&pod.ordinal))
 }
 
 /// Removes all tokens but the newest, unless the Secret has changed.

@@ -19,16 +19,23 @@ pub struct RedisEndpoint<'a> {
 }
 
 impl ClusterCredentials {
-    /// The URL of `user`, if it has a token and a right to some database.
+    /// The database for the URL of `user`, if it has a right to any.
     ///
-    /// It names the first of the `preferred` databases that the user may read, so that no application is moved away
-    /// from its data. Without one, the order of the manifest decides.
-    pub fn redis_url(&self, user: &str, host: &str, redis: RedisEndpoint<'_>, preferred: &[u32]) -> Option<String> {
+    /// Unless the manifest names one, it is the first of the `preferred` ones that the user may read, so that no
+    /// application is moved away from its data. Without one, the order of the manifest decides.
+    pub fn redis_database(&self, user: &str, databases: &[DatabaseSpec], preferred: &[u32]) -> Option<u32> {
         let user = self.users.iter().find(|holder| holder.name == user)?;
         let rights = &user.for_nodes();
-        let with = |right| redis.databases.iter().filter(move |it| rights.may(right, it.bucket.as_bytes()));
+        let with = |right| databases.iter().filter(move |it| rights.may(right, it.bucket.as_bytes()));
         let usable: Vec<u32> = with(Right::Write).chain(with(Right::Read)).map(|database| database.number).collect();
-        let number = preferred.iter().find(|number| usable.contains(number)).or(usable.first())?;
+        let named = databases.iter().filter(|it| it.default_for.contains(&user.name)).map(|it| &it.number);
+        named.chain(preferred).find(|number| usable.contains(number)).or(usable.first()).copied()
+    }
+
+    /// The URL of `user` with that database, once it has a token.
+    pub fn redis_url(&self, user: &str, host: &str, redis: RedisEndpoint<'_>, preferred: &[u32]) -> Option<String> {
+        let number = self.redis_database(user, redis.databases, preferred)?;
+        let user = self.users.iter().find(|holder| holder.name == user)?;
         let token = user.tokens.get(&user.given?)?;
         let host = if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host.to_owned() };
         // Names have only a-z, 0-9 and -, and tokens only hexadecimal digits, so neither needs an escape.
@@ -56,7 +63,12 @@ mod tests {
 
     /// The URL of `user`, with `TOKEN` in place of the token in its files.
     fn url(credentials: &ClusterCredentials, user: &str, host: &str) -> Option<String> {
-        let database = |(number, bucket): (u32, &str)| DatabaseSpec { number, bucket: bucket.into(), allow: vec![] };
+        let database = |(number, bucket): (u32, &str)| DatabaseSpec {
+            number,
+            bucket: bucket.into(),
+            allow: vec![],
+            default_for: vec![],
+        };
         let databases = [(5, "limits"), (0, "sessions")].map(database);
         let url = credentials.redis_url(user, host, RedisEndpoint { port: 6379, databases: &databases }, &[])?;
         Some(url.replace(credentials.user_files(host, 7400)[user].get(TOKEN).unwrap(), "TOKEN"))

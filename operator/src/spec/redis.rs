@@ -56,6 +56,9 @@ pub struct DatabaseSpec {
     /// `PerRegion`: the first three in a bucket that is shared, where each region decides alone.
     #[cfg_attr(feature = "crd", schemars(length(max = 32)))]
     pub allow: Vec<Allowance>,
+    /// The users whose `redis-url` names this database, although they may use others too. It gives them no rights.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub default_for: Vec<String>,
 }
 
 /// A kind of command that cannot always be exact.

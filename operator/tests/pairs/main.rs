@@ -139,5 +139,6 @@ regressions! {
     a_full_node_that_stays_ready_stops_evictions: Full Fails Backup 1, seed 1;
     the_operator_rests_after_an_experiment: Experiment Succeeds Backup 0, seed 1;
     a_url_waits_for_its_database: Pending Succeeds Redis 1, seed 1;
+    a_restored_user_keeps_its_database: Redis Fails Backup 4, seed 1;
     retention_keeps_the_last_backup_with_all_members: Crashing Succeeds Retention 1, seed 1;
 }

@@ -108,11 +108,17 @@ impl World {
     /// A `redis-url` names a database that all nodes have, and keeps it for as long as the spec does.
     fn judge_urls(&mut self, cluster: &str) {
         let spec = self.get(CLUSTERS, cluster).unwrap()["spec"]["redis"]["databases"].clone();
-        for secret in ["app", "cache"].map(|user| format!("{cluster}-user-{user}")) {
+        for user in ["app", "cache"] {
+            let secret = format!("{cluster}-user-{user}");
             let (files, before) = (self.secret(&secret), self.memory.databases.remove(&secret));
             let Some(now) = files.map(|files| files.get(REDIS_URL).and_then(database_in)) else { continue };
             let before = before.filter(|number| list(&spec).iter().any(|it| it["number"] == *number));
-            self.require(before.is_none() || before == now, || format!("{secret} went from {before:?} to {now:?}"));
+            let is_named = list(&spec)
+                .iter()
+                .any(|it| it["number"] == json!(now) && list(&it["defaultFor"]).contains(&json!(user)));
+            self.require(before.is_none() || before == now || is_named, || {
+                format!("{secret} went from {before:?} to {now:?}")
+            });
             let Some(number) = now else { continue };
             for pod in self.nodes.running(cluster).iter().filter_map(|pod| self.get(PODS, pod)).collect::<Vec<_>>() {
                 let config = self.get("configmaps", text(&pod["spec"]["volumes"][0]["configMap"]["name"]));

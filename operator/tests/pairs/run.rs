@@ -214,7 +214,11 @@ impl Run {
             for kind in ["Degraded", "Progressing", "ChaosActive", "Shared"] {
                 let is_gone = condition(&cluster, kind).is_null();
                 find(&|line| {
-                    line.contains(&format!("\"{kind}\"")) && (is_gone || line.ends_with(" 1") != (kind == "Shared"))
+                    let is_wrong = match line.contains("reason=") {
+                        true => !line.contains(&format!("reason={}", condition(&cluster, kind)["reason"])),
+                        false => line.ends_with(" 1") != (kind == "Shared"),
+                    };
+                    line.contains(&format!("type=\"{kind}\"")) && (is_gone || is_wrong)
                 })?;
             }
             self.world().delete(CLUSTERS, name(&cluster));

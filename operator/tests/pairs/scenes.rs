@@ -87,15 +87,17 @@ async fn a_wrong_short_annotation_says_what_is_right_until_it_is_removed() {
 async fn a_user_returns_to_its_database_after_an_old_manifest_and_can_be_moved() {
     let mut run = secured().await;
     let url = |run: &Run| database_in(run.world().secret("demo-user-app")?.get(REDIS_URL)?);
-    let both = json!({"databases": [{"number": 0, "bucket": "a", "allow": []}, {"number": 1, "bucket": "sessions", "allow": []}]});
-    for (redis, expected) in [(Value::Null, None), (both, Some(1))] {
+    let mut both = json!({"databases": [{"number": 0, "bucket": "a", "allow": []}, {"number": 1, "bucket": "sessions", "allow": []}]});
+    for (redis, expected) in [(Value::Null, None), (both.clone(), Some(1))] {
         run.world().perform(ORIGINAL, &Action::Spec(json!({"redis": redis})));
         assert_eq!((run.rest().await, url(&run)), (Ok(()), expected));
     }
-    run.world().merge(
-        SECRETS,
-        "demo-user-app",
-        &json!({"metadata": {"annotations": {"driftkv.io/redis-database": "0"}}}),
-    );
-    assert_eq!(run.rest().await, Err("demo-user-app went from Some(1) to Some(0)".to_owned()));
+    for (users, reason, expected) in
+        [(json!(["ap"]), "InvalidSpec", 1), (json!(["app"]), "AsSpecified", 0), (json!([]), "AsSpecified", 0)]
+    {
+        both["databases"][0]["defaultFor"] = users;
+        run.world().perform(ORIGINAL, &Action::Spec(json!({"redis": both})));
+        assert_eq!((run.rest().await, url(&run)), (Ok(()), Some(expected)));
+        assert_eq!(condition(&run.world().get(CLUSTERS, ORIGINAL).unwrap(), "Degraded")["reason"], reason);
+    }
 }

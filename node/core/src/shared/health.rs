@@ -150,6 +150,7 @@ impl Shared {
 
     /// Whether this node is sick, and knows that clients can do without it. That needs a member that works, and a
     /// quorum of members that serve and rank before this one. So sick nodes never all count on each other.
+    /// A full node still holds copies for reads, and may be evicted once it drains. So it needs all other members.
     pub(crate) fn is_sick_and_dispensable(&self) -> bool {
         if self.health() <= Health::InMinority || self.health() == Health::CutOff {
             return false;
@@ -158,7 +159,8 @@ impl Shared {
         let present = self.other_members().into_iter().filter(|member| self.is_present(*member));
         let ranks = present.map(|member| (self.monitor.reported(member), member));
         let serving: Vec<_> = ranks.filter(|rank| rank.0.can_serve() && ranks_before(*rank)).collect();
-        serving.len() >= self.quorum() && serving.iter().any(|(health, _)| !health.is_sick())
+        let needed = if self.health().can_serve() { self.other_members().len() } else { 0 };
+        serving.len() >= needed.max(self.quorum()) && serving.iter().any(|(health, _)| !health.is_sick())
     }
 
     /// How many members are present, this one included.

@@ -3,6 +3,8 @@
 
 use super::members::serving;
 use super::{Inputs, lost};
+use crate::controller::kind::Kind;
+use crate::controller::resources::has_write_quorum_of_one;
 use crate::crd::snapshot::{Snapshots, absentee};
 
 /// The ordinal of the member that a backup with these snapshots leaves out, if any.
@@ -36,7 +38,9 @@ fn objection(inputs: &Inputs<'_>, ordinal: u32) -> Option<&'static str> {
         node.settings.get("--write-quorum").is_some_and(|quorum| quorum == "1")
             || node.store.as_ref().is_some_and(|store| store.keys_damaged > 0)
     });
-    let has_weak_bucket = spec.buckets.iter().any(|bucket| bucket.write_quorum == Some(1));
+    let mut configs = observed.pods.values().filter_map(|pod| observed.object(Kind::ConfigMap, pod.config.as_ref()?));
+    let has_weak_bucket = spec.buckets.iter().any(|bucket| bucket.write_quorum == Some(1))
+        || configs.any(|map| has_write_quorum_of_one(&map.body));
     if !lost::is_dispensable(inputs, ordinal) || has_single_copies || has_weak_bucket || spec.unsafe_leadership {
         return Some(" The other members may lack writes that it has acknowledged.");
     }
@@ -44,7 +48,10 @@ fn objection(inputs: &Inputs<'_>, ordinal: u32) -> Option<&'static str> {
         return Some(" Its volume must be replaced or put back first.");
     }
     let stays_away = match observed.pods.get(&ordinal) {
-        Some(pod) => pod.stuck.is_some() || pod.is_late || pod.is_overdue,
+        Some(pod) => {
+            let is_fenced = pod.is_late && observed.nodes.contains_key(&ordinal);
+            pod.stuck.is_some() || pod.is_overdue || is_fenced || observed.stays_silent(pod)
+        }
         None => observed.absent.contains_key(&ordinal),
     };
     (!stays_away).then_some(" If it stays away, the backup is made without it.")

@@ -130,9 +130,8 @@ fn full_indexes(inputs: &Inputs<'_>) -> Option<String> {
 /// Names the nodes that have lost their peers, if there are any. An experiment may do that on purpose.
 fn cut_off(inputs: &Inputs<'_>) -> Option<String> {
     let mut experiments = inputs.observed.nodes.values().flat_map(|node| &node.faults).flat_map(|it| &it.experiments);
-    let cut_off =
-        diagnose(inputs).filter(|(ordinal, finding)| *finding == Finding::CutOff && !inputs.is_outsider(*ordinal));
-    let names: Vec<String> = cut_off.map(|(ordinal, _)| inputs.names.node(ordinal)).collect();
+    let is_cut_off = |at: &&u32| inputs.observed.sickness(**at) == Some(Health::CutOff) && !inputs.is_outsider(**at);
+    let names: Vec<String> = inputs.observed.pods.keys().filter(is_cut_off).map(|at| inputs.names.node(*at)).collect();
     (!names.is_empty() && experiments.all(|experiment| experiment.state != "active")).then(|| {
         format!(
             "Cut off from the other nodes: {}. Check the network and your NetworkPolicies for port 7401.",

@@ -41,7 +41,10 @@ pub(super) fn candidate<'a>(inputs: &Inputs<'_>, outdated: &[&'a PodView]) -> Op
     let leader = leader(inputs);
     let follower = outdated.iter().rev().find(|pod| Some(pod.ordinal) != leader);
     let sick = outdated.iter().filter(|pod| inputs.observed.sickness(pod.ordinal).is_some());
-    sick.min_by_key(|pod| pod.is_ready).or(follower).or(outdated.last()).copied()
+    sick.max_by_key(|pod| (inputs.observed.sickness(pod.ordinal), !pod.is_ready))
+        .or(follower)
+        .or(outdated.last())
+        .copied()
 }
 
 /// What must happen before the healthy pod `candidate` is replaced, if it leads.
@@ -49,7 +52,8 @@ pub(super) fn before(inputs: &Inputs<'_>, candidate: &PodView) -> Option<HandOve
     if leader(inputs) != Some(candidate.ordinal) {
         return None;
     }
-    let heir = inputs.observed.pods.values().find(|pod| pod.ordinal != candidate.ordinal && pod.ip.is_some())?;
+    let others = inputs.observed.pods.values().filter(|pod| pod.ordinal != candidate.ordinal && pod.ip.is_some());
+    let heir = others.min_by_key(|pod| inputs.observed.sickness(pod.ordinal))?;
     let expected_version = inputs.observed.nodes.values().map(|node| node.layout_version).max()?;
     Some(HandOver { from: candidate.name.clone(), to: heir.name.clone(), ip: heir.ip.clone()?, expected_version })
 }

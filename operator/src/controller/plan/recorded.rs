@@ -71,6 +71,13 @@ fn spec(inputs: &Inputs<'_>, claims: &[&VolumeView]) -> KVClusterSpec {
     {
         spec.image = running().find_map(|pod| pod.image.clone()).or(spec.image);
     }
+    // A restored cluster has new Secrets, whose URLs must lead to the same data.
+    for database in spec.redis.iter_mut().flat_map(|redis| &mut redis.databases) {
+        for (user, number) in &inputs.observed.kept_databases {
+            database.default_for.retain(|name| name != user);
+            database.default_for.extend((*number == database.number).then(|| user.clone()));
+        }
+    }
     // Secured volumes need TLS. A spec that is stricter than the nodes stays so, and can use their volumes.
     let mode = mode_of_nodes(inputs);
     if mode == SecurityMode::Required || (mode == SecurityMode::Optional && !spec.wants_credentials()) {

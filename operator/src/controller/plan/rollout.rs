@@ -7,7 +7,7 @@
 //! - A healthy pod is replaced only when every other node is known to be healthy. Readiness is not
 //!   enough. The others must also see the node alive, have compared their data with it, and owe it
 //!   no hints.
-//! - A node that is full or cut off is not healthy. It goes before the healthy ones, and only those can delay it.
+//! - A node that is full or cut off is not healthy. It goes before the healthy ones.
 //! - A replacement that still lacks data is not healthy. Pods that are no members do not count.
 //! - If one node leads, it goes last, after another one has taken over (`handover`).
 //! - The gate counts only the other nodes. What the candidate sees, and what others see of it, does
@@ -115,8 +115,13 @@ fn is_down(inputs: &Inputs<'_>, pod: &PodView) -> bool {
 /// Why the node `candidate` must not be taken away with its data now.
 pub(super) fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
     let is_cut_off = inputs.observed.sickness(candidate) == Some(Health::CutOff);
-    let mut others = (0..inputs.replicas()).filter(|ordinal| *ordinal != candidate || is_cut_off);
+    let others = (0..inputs.replicas()).filter(|ordinal| *ordinal != candidate || is_cut_off);
+    let mut others = others.filter(|ordinal| !(is_full(inputs, candidate) && is_full(inputs, *ordinal)));
     others.find_map(|ordinal| describe_sickness(inputs, ordinal)).or_else(|| obstacle_to_restart(inputs, candidate))
+}
+
+fn is_full(inputs: &Inputs<'_>, ordinal: u32) -> bool {
+    matches!(inputs.observed.sickness(ordinal), Some(Health::DiskFull | Health::IndexFull))
 }
 
 /// Why the node `candidate` must not be restarted now.
@@ -128,9 +133,10 @@ fn obstacle_to_restart(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
     let Some(layout) = layout else { return Some("no node reports its layout".to_owned()) };
     let mut others = Vec::new();
     for ordinal in (0..inputs.replicas()).filter(|ordinal| *ordinal != candidate && !inputs.is_outsider(*ordinal)) {
-        // A sick candidate takes no writes anyway, and the new spec may be what cures all sick nodes.
+        // The new spec may be what cures all sick nodes. But a full one still serves reads, so it needs the others.
         match describe_sickness(inputs, ordinal) {
-            Some(_) if inputs.observed.sickness(candidate).is_some() => continue,
+            Some(_) if is_full(inputs, candidate) && is_full(inputs, ordinal) => {}
+            Some(_) if inputs.observed.sickness(candidate).is_some() && !is_full(inputs, candidate) => continue,
             Some(why) => return Some(why),
             None => {}
         }
@@ -148,6 +154,10 @@ fn obstacle_to_restart(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
                 return Some(why);
             }
         }
+        // A full index may take no hints, and a rollout is how it gets more memory.
+        if node.index.is_some_and(|index| index.is_full) {
+            continue;
+        }
         for holder in others.iter().copied().chain(itself) {
             // The message has no count, because each new one would write the status.
             if holder.hints.iter().any(|hint| hint.target == node.incarnation && hint.hints > 0) {
@@ -164,7 +174,7 @@ fn is_well<'a>(inputs: &Inputs<'a>, ordinal: u32) -> Result<&'a StatusReply, Str
     if let Some(why) = &pod.stuck {
         return Err(format!("{name} cannot start: {why}"));
     }
-    if !pod.is_ready {
+    if !pod.is_ready && !is_full(inputs, ordinal) {
         return Err(format!("{name} is not ready{}", opening::aside(inputs, ordinal)));
     }
     let Some(status) = inputs.observed.nodes.get(&ordinal) else {

@@ -91,8 +91,16 @@ fn start_of_entry(database: &DatabaseSpec) -> String {
 
 /// Whether nodes with this ConfigMap have `database`, with its bucket.
 pub fn has_database(map: &Value, database: &DatabaseSpec) -> bool {
-    let text = map.get("data").and_then(|data| data.get(FILE)?.as_str());
-    text.is_some_and(|text| text.contains(&start_of_entry(database)))
+    text_of(map).contains(&start_of_entry(database))
+}
+
+/// Whether nodes with this ConfigMap acknowledge the writes of some bucket with one copy.
+pub fn has_write_quorum_of_one(map: &Value) -> bool {
+    text_of(map).split([',', '}', '\n']).any(|setting| setting.trim() == "write-quorum: 1")
+}
+
+fn text_of(map: &Value) -> &str {
+    map.get("data").and_then(|data| data.get(FILE)?.as_str()).unwrap_or_default()
 }
 
 /// `text` for YAML, which gives a meaning to some characters beyond ASCII too.

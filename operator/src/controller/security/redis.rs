@@ -9,10 +9,12 @@ use kube::ResourceExt;
 use super::Step;
 use super::annotation::annotate;
 use super::secrets::text;
+use crate::controller::error::Error;
+use crate::controller::reason::Reason;
 use crate::credentials::{ClusterCredentials, REDIS_URL, RedisEndpoint, database_in};
 use crate::spec::DatabaseSpec;
 
-/// The annotation of a user's Secret with the number of its database. A person may change it.
+/// The annotation of a user's Secret with the number of its database.
 const ANNOTATION_DATABASE: &str = "driftkv.io/redis-database";
 
 impl Step<'_> {
@@ -37,11 +39,37 @@ impl Step<'_> {
         databases.retain(|database| Some(database.number) == current);
         url(&databases)
     }
+
+    /// Notes the database in `url` if the spec alone would give `user` another one.
+    pub(super) fn note_kept_database(&mut self, credentials: &ClusterCredentials, user: &str, url: Option<&str>) {
+        let kept = url.and_then(database_in).filter(|number| Some(*number) != self.database_by_spec(credentials, user));
+        self.outcome.kept_databases.extend(kept.map(|number| (user.to_owned(), number)));
+    }
+
+    /// The first entry of a `defaultFor` that has no effect.
+    pub(super) fn refused_default(&self, credentials: &ClusterCredentials) -> Option<Error> {
+        self.cluster.spec.databases().iter().find_map(|DatabaseSpec { number, default_for, .. }| {
+            let user = default_for.iter().find(|user| self.database_by_spec(credentials, user) != Some(*number))?;
+            let why = format!(
+                "defaultFor of Redis database {number} has no effect for {user:.63}. Name each user only once, and \
+                 only users that may read its bucket."
+            );
+            Some(Error::Declined { reason: Reason::InvalidSpec, why })
+        })
+    }
+
+    fn database_by_spec(&self, credentials: &ClusterCredentials, user: &str) -> Option<u32> {
+        credentials.redis_database(user, self.cluster.spec.databases(), &[])
+    }
 }
 
 /// Notes the database of the URL that `wanted` had as `found`, or has now.
-pub(super) fn remember_database(wanted: &mut Secret, found: Option<&Secret>) {
-    let number = remembered(wanted).or_else(|| in_url(found?)).or_else(|| in_url(wanted));
+pub(super) fn remember_database(wanted: &mut Secret, found: Option<&Secret>, is_in_spec: bool) {
+    let number = in_url(wanted)
+        .filter(|_| is_in_spec)
+        .or_else(|| remembered(wanted))
+        .or_else(|| in_url(found?))
+        .or_else(|| in_url(wanted));
     annotate(wanted, ANNOTATION_DATABASE, number.map(|number| number.to_string()));
 }
 

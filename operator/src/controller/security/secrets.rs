@@ -94,7 +94,8 @@ impl<'a> Secrets<'a> {
         files: &Files,
     ) -> Result<Option<Write>, Error> {
         let mut wanted = filled(self.cluster, &Names::new(self.cluster).user_secret(user), found, files)?;
-        remember_database(&mut wanted, found);
+        let mut named = self.cluster.spec.databases().iter().flat_map(|database| &database.default_for);
+        remember_database(&mut wanted, found, named.any(|name| name == user));
         // A wrong template must not keep a new token from its user.
         if let Ok(template) = SecretTemplate::of(self.cluster, user) {
             template.apply(&mut wanted);

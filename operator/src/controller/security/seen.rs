@@ -22,6 +22,8 @@ pub(super) struct Seen<'a> {
     pub(super) reports: Vec<Report>,
     /// What the nodes with a folder say of it, each with its name.
     pub(super) said: Vec<(&'a str, &'a SecurityStatus)>,
+    /// The names of the pods that stay silent.
+    pub(super) silent: Vec<&'a str>,
     /// Whether the StatefulSet or any pod needs the Secret of the nodes.
     pub(super) is_mounted: bool,
     /// The numbers of the Redis databases that all pods have as the spec says.
@@ -53,6 +55,7 @@ impl<'a> Seen<'a> {
         Seen {
             reports: pods.iter().map(|pod| report(observed, pod)).chain(absent).chain(template).collect(),
             said: said.collect(),
+            silent: pods.iter().filter(|pod| observed.stays_silent(pod)).map(|pod| pod.name.as_str()).collect(),
             is_mounted: in_template == Some(true) || pods.iter().any(|pod| pod.has_folder),
             pods,
             databases: databases(cluster, observed),
@@ -62,12 +65,14 @@ impl<'a> Seen<'a> {
         }
     }
 
-    /// The reports by which the credentials advance. A pod that is silent and long unready counts as stopped, because
+    /// The reports by which the credentials advance. A pod that stays silent counts as stopped, because
     /// one on a dead machine would delay a new CA or token for ever. The condition `Secured` still waits for it.
     pub(super) fn decisive_reports(&self) -> Vec<Report> {
-        let is_late = |report: &Report| self.pods.iter().any(|pod| pod.name == report.name && pod.is_late);
         let mut reports = self.reports.clone();
-        for report in reports.iter_mut().filter(|report| report.uses == Uses::Unknown && is_late(report)) {
+        for report in reports
+            .iter_mut()
+            .filter(|report| report.uses == Uses::Unknown && self.silent.contains(&report.name.as_str()))
+        {
             report.uses = Uses::Stopped;
         }
         reports

@@ -16,8 +16,8 @@ thread_local! {
 const ROAMING: &str = "roaming";
 /// How long anything may take that has no wanted time.
 pub const PATIENCE: Duration = Duration::from_secs(180);
-/// An operator that has work makes a pass every second.
-const REST: Duration = Duration::from_millis(2_500);
+/// An operator that has work makes a pass every second, and polls the nodes every five.
+const REST: Duration = Duration::from_secs(6);
 
 /// The image that clusters start with.
 pub fn image() -> String {

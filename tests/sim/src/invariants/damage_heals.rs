@@ -1,7 +1,7 @@
 //! Damage costs a node one record for a while, and no more.
 //! - What replaces a damaged record knows every event of it that another slot had at the time of the damage.
 //! - A reader grants no key whose record is damaged.
-//! - A key is reported as lost only if it has no second copy, or if that was damaged or its disk was lost.
+//! - A key is reported as lost only if its only copy or a second one was damaged, or a disk was lost.
 //! - All damage is gone once the faults have ended and the lost keys are given up (`run/converge.rs`).
 //!
 //! Source: docs/design.md, Damage.
@@ -32,6 +32,8 @@ pub struct Damage {
     hits: BTreeMap<(usize, Key), Hit>,
     /// The keys of which two records were damaged at the same time.
     doubled: BTreeSet<Key>,
+    /// The node and position of each record that was ever damaged.
+    ever_hit: BTreeSet<(usize, u64)>,
     asked: BTreeMap<Mark, Vec<Candidate>>,
     before: BTreeMap<(usize, Bytes), Bytes>,
 }
@@ -61,6 +63,7 @@ impl Damage {
         if self.hit_nodes(key).next().is_some() {
             self.doubled.insert(key.clone());
         }
+        self.ever_hit.insert((node, (key.position() >> 64) as u64));
         self.hits.insert((node, key.clone()), Hit { owed, mark: self.asked.keys().max().copied().unwrap_or_default() });
     }
 
@@ -148,7 +151,8 @@ impl Damage {
     pub fn lost(&self, node: usize, position: u64, facts: &Facts) -> Option<String> {
         let is_doubled = self.doubled.iter().any(|key| (key.position() >> 64) as u64 == position);
         let has_second_copy = facts.layout.rows().all(|(_, row)| row.len() > 1);
-        (has_second_copy && !is_doubled && facts.lost.is_none())
+        let is_only_copy_hit = !has_second_copy && self.ever_hit.contains(&(node, position));
+        (!is_only_copy_hit && !is_doubled && facts.lost.is_none())
             .then(|| format!("n{node} reports {position:x} as lost for no reason"))
     }
 }

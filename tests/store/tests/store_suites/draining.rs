@@ -49,6 +49,7 @@ async fn a_full_node_drains_but_serves_and_returns_when_it_is_needed() {
     readiness_becomes(&cluster, &[503, 200, 200]).await;
     let answer = Http::open(cluster.nodes[0].client, Version::HTTP_11).await.send(PUT, &[], "v").await;
     assert_eq!((answer.status / 100, answer.header("connection")), (2, Some("close")), "{answer:?}");
+    cluster.client_of(0).ping().await.unwrap();
     cluster.nodes[2].stop();
     readiness_becomes(&cluster, &[200, 200]).await;
 }

@@ -6,6 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use super::{Inputs, Reason, World};
+use crate::controller::kind::Kind;
 use crate::controller::plan::backup::{Asked, BackupPlan, WAIT_MAX, abandoned, finish, next, review};
 use crate::controller::plan::leftovers::{in_turn, of_deleted, of_failed};
 use crate::controller::plan::restore::{copied, unclaimed};
@@ -250,13 +251,19 @@ fn a_backup_leaves_out_a_member_only_if_the_others_have_all_its_writes() {
     let without = |change: fn(&mut World)| {
         let mut world = World::serving();
         world.observed.nodes.remove(&2);
-        world.pod(2).is_late = true;
+        (world.pod(2).is_ready, world.pod(2).is_late) = (false, true);
+        (0..2).for_each(|other| world.peer(other, 2).is_reachable = false);
         change(&mut world);
         step(world, 2, &[])
     };
     let step = without(|_| {});
     assert_eq!((step.take, step.absentee), (vec![0, 1], Some(2)));
-    let obstacles: [fn(&mut World); 5] = [
+    let obstacles: [fn(&mut World); 7] = [
+        |world| world.peer(0, 2).is_reachable = true,
+        |world| {
+            *world.body(Kind::ConfigMap, "/data/node.yaml") = json!("buckets: [{name: a, write-quorum: 1}]");
+            world.pod(2).config = Some(world.object(Kind::ConfigMap).name.clone());
+        },
         |world| world.pod(2).is_late = false,
         |world| world.cluster.spec.write_quorum = 1,
         |world| world.cluster.spec.buckets = serde_json::from_value(json!([{"name": "a", "writeQuorum": 1}])).unwrap(),

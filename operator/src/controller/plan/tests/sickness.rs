@@ -48,3 +48,27 @@ fn a_rollout_takes_sick_nodes_first_and_no_healthy_one_beside_them() {
     assert_eq!(replaced(&plan), None);
     assert!(message(&plan, "Progressing").ends_with("demo-2 is next, but demo-0 has a full disk."));
 }
+
+#[test]
+fn a_ready_pod_that_nobody_reaches_counts_as_cut_off() {
+    let mut world = World::serving();
+    world.observed.nodes.remove(&1);
+    world.observed.silent.insert(1, "timed out".to_owned());
+    world.peer(0, 1).is_reachable = false;
+    assert!(!world.shape().forbids_evictions);
+    world.peer(2, 1).is_reachable = false;
+    assert_eq!(said(&world.plan(), "Degraded"), "True/NodeCutOff");
+    assert!(world.shape().forbids_evictions);
+}
+
+#[test]
+fn a_full_node_is_restarted_only_while_the_others_can_take_its_reads() {
+    let mut world = World::outdated();
+    (0..3).for_each(|ordinal| fill(&mut world, ordinal));
+    world.pod(2).revision = World::serving().pod(0).revision.clone();
+    assert_eq!(replaced(&world.plan()), Some("demo-1"));
+    world.peer(2, 0).anti_entropy_rounds = 0;
+    assert!(message(&world.plan(), "Progressing").contains("demo-2 has not compared"));
+    world.node(2).set_health(Health::CutOff);
+    assert!(message(&world.plan(), "Progressing").ends_with("demo-2 is cut off."));
+}

@@ -20,7 +20,7 @@ scenes! {
     an_owner_reaches_only_a_node_that_is_none: PlainFive,
     an_owner_in_a_minority_has_its_quorum: PlainFive,
     a_cut_off_owner_finds_its_peers_again: PlainFive,
-    nodes_fill_up_one_after_another: Three,
+    nodes_fill_up_one_after_another: PlainFive,
     a_member_drains_before_it_leaves: PlainFive,
     a_full_node_reaches_only_one_other: Three,
     an_old_report_of_health_arrives_late: Three,
@@ -162,10 +162,10 @@ fn a_cut_off_owner_finds_its_peers_again(stage: &mut Stage) {
 }
 
 fn nodes_fill_up_one_after_another(stage: &mut Stage) {
-    for (node, expected) in [(0, 1), (1, 1), (2, 0)] {
+    for (node, expected) in [(0, 1), (1, 1), (2, 1), (3, 1), (4, 0)] {
         stage.world.leave_space(node, 0);
         stage.wait(1_000);
-        let draining = (0..3).filter(|node| stage.world.should_drain(*node)).count();
+        let draining = (0..5).filter(|node| stage.world.should_drain(*node)).count();
         stage.expect(JobsStay, draining == expected, &format!("{expected} nodes drain, and not {draining}"));
     }
 }

@@ -178,7 +178,7 @@ async fn an_unsecured_cluster_is_secured_node_by_node_and_opened_again_only_thro
 #[tokio::test]
 async fn a_node_that_returns_refuses_a_revoked_token_before_it_has_the_new_folder() {
     let mut keyring = Keyring::new(spec(Required));
-    let cluster = Cluster::start(keyring.secure(Shape::of(3))).await;
+    let mut cluster = Cluster::start(keyring.secure(Shape::of(3))).await;
     cluster.all_reach_each_other().await;
     let old = Credentials::new(&keyring.current.ca_pem(), Some(&keyring.token("shop"))).unwrap();
     let (old, absent) = (Connector::default().with_credentials(old), &cluster.nodes[0]);
@@ -198,6 +198,13 @@ async fn a_node_that_returns_refuses_a_revoked_token_before_it_has_the_new_folde
     signal("-CONT");
     eventually("the token is refused", async || open().await.err().filter(|it| it.code == ErrorCode::Unauthenticated))
         .await;
+
+    cluster.nodes[0].stop();
+    cluster.nodes[0].start_with(&[]);
+    cluster.all_serve().await;
+    let absent = &cluster.nodes[0];
+    let refusal = old.session(&absent.client.to_string(), 1).await.err();
+    assert_eq!(refusal.map(|it| it.code), Some(ErrorCode::Unauthenticated), "also after a restart");
     keyring.hand_to(&absent.name);
     keyring.confirmed_by(absent).await;
     keyring.connector("shop").session(&absent.client.to_string(), 1).await.unwrap();
