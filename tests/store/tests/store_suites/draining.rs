@@ -5,6 +5,10 @@ use driftkv_harness::http::{Http, Version};
 use driftkv_harness::page;
 use driftkv_proto::v1::{Duty, EditLayoutRequest, Health, MemberEdit};
 use futures_util::future::join_all;
+use tonic::transport::Endpoint;
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
 
 use crate::faults::inject;
 use crate::redis::connect;
@@ -49,7 +53,12 @@ async fn a_full_node_drains_but_serves_and_returns_when_it_is_needed() {
     readiness_becomes(&cluster, &[503, 200, 200]).await;
     let answer = Http::open(cluster.nodes[0].client, Version::HTTP_11).await.send(PUT, &[], "v").await;
     assert_eq!((answer.status / 100, answer.header("connection")), (2, Some("close")), "{answer:?}");
-    cluster.client_of(0).ping().await.unwrap();
+    for (agent, expected) in [("kube-probe/1.34", ServingStatus::NotServing), ("a-client", ServingStatus::Serving)] {
+        let endpoint = Endpoint::new(format!("http://{}", cluster.nodes[0].client)).unwrap().user_agent(agent).unwrap();
+        let request = HealthCheckRequest { service: "driftkv.v1.Kv".to_owned() };
+        let answer = HealthClient::new(endpoint.connect_lazy()).check(request).await.unwrap();
+        assert_eq!(answer.get_ref().status(), expected, "{agent}");
+    }
     cluster.nodes[2].stop();
     readiness_becomes(&cluster, &[200, 200]).await;
 }
