@@ -26,7 +26,7 @@ crds:
   keep: true
 
 chaos:
-  # Let the annotation chaos.driftkv.io/experiment inject faults into a KVCluster. The namespace and
+  # Let the annotations of chaos.driftkv.io inject faults into a KVCluster. The namespace and
   # the KVCluster must allow it too (docs/operator.md, Experiments).
   enabled: false
   # Let only these users and groups set or change that annotation. Anyone who may change the

@@ -33,6 +33,8 @@ use trust::Trust;
 
 /// How many callers without a token are remembered.
 const ANONYMOUS_MAX: usize = 16;
+const REVOKED_BY_PEER: &str = "it has tokens that a peer has revoked, and refuses them. Give all nodes the same files. \
+                               If those tokens should be valid, then restart this node";
 
 /// The ports that can speak TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,10 +137,7 @@ impl Security {
     /// Refuses the tokens that a peer has dropped, for as long as its handshakes name them.
     pub fn suspend(&self, peer: u64, hashes: &[String], takes_new: bool) {
         if self.is_required() && self.0.state.send_if_modified(|state| state.rules.suspend(peer, hashes, takes_new)) {
-            tracing::warn!(
-                "a peer has revoked tokens that this node's files still have, so they are refused. Give all nodes \
-                 the same files. If the tokens should be valid, then restart this node"
-            );
+            tracing::warn!("{REVOKED_BY_PEER}");
         }
     }
 
@@ -179,7 +178,11 @@ impl Security {
             folder_hash,
             certificate_ends_ms: state.trust.validity_ms.end,
             external_ends_ms: state.trust.external_ends_ms(),
-            problem,
+            problem: if problem.is_empty() && !state.rules.suspended.is_empty() {
+                REVOKED_BY_PEER.to_owned()
+            } else {
+                problem
+            },
             tokens: state.rules.uses(),
             anonymous,
         }

@@ -178,7 +178,7 @@ impl Identity {
     /// Any other node trusts its own files more than those of a peer.
     pub fn hear_revocations(&self, theirs: &Handshake, own_health: Health) {
         let was_away = own_health != Health::Working || self.started.elapsed() < FIRST_HANDSHAKES;
-        self.security.iter().for_each(|security| security.suspend(theirs.incarnation, &theirs.revoked, was_away));
+        self.security.iter().for_each(|security| security.suspend(theirs.nonce, &theirs.revoked, was_away));
     }
 
     /// Judges the other side's half of a handshake.

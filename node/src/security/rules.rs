@@ -24,8 +24,9 @@ pub(super) struct Rules {
     holders: HashMap<String, Holder>,
     /// The hashes of the tokens that earlier rules had, the newest first.
     pub(super) revoked: Vec<String>,
-    /// The tokens that are refused because peers have revoked them, with the incarnations of those peers.
-    suspended: HashMap<String, BTreeSet<u64>>,
+    /// The tokens that are refused because peers have revoked them, with the nonces of those processes.
+    /// A restarted peer has forgotten its revocations, so it must not count as the same.
+    pub(super) suspended: HashMap<String, BTreeSet<u64>>,
 }
 
 /// Whose a token is.

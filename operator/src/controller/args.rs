@@ -39,7 +39,7 @@ pub struct Args {
     /// The name of this operator in the lease. The default is made of host name and process id
     #[arg(long, env = "DRIFTKV_OPERATOR_IDENTITY", value_name = "NAME")]
     pub identity: Option<String>,
-    /// Allow experiments (annotation chaos.driftkv.io/experiment). This is the first of three
+    /// Allow experiments (annotations of chaos.driftkv.io). This is the first of three
     /// opt-ins. The others are the label chaos.driftkv.io/allowed=true on the namespace, and
     /// spec.allowFaults
     #[arg(long, env = "DRIFTKV_OPERATOR_ALLOW_CHAOS", action = clap::ArgAction::Set, value_name = "BOOL", num_args = 0..=1,

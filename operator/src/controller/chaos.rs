@@ -95,6 +95,7 @@ async fn look(
         let view = NodeView {
             uid: pod.uid().unwrap_or_default(),
             is_ready: is_ready(&pod) && !is_terminating,
+            is_full: !is_terminating && address.iter().any(|address| context.health_watch.is_full(names, address)),
             is_terminating,
             faults,
         };

@@ -47,6 +47,13 @@ impl HealthWatch {
         self.lock().insert(inputs.names.clone(), Arc::new(watched));
     }
 
+    /// Whether the node at this admin address was full in the last pass.
+    pub(super) fn is_full(&self, names: &Names, address: &str) -> bool {
+        let is_full =
+            |node: &WatchedNode| node.address == address && matches!(node.health, Health::DiskFull | Health::IndexFull);
+        self.lock().get(names).is_some_and(|watched| watched.nodes.iter().any(is_full))
+    }
+
     pub(super) fn forget(&self, names: &Names) {
         self.lock().remove(names);
     }

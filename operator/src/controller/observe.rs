@@ -135,7 +135,10 @@ impl Observed {
     ///
     /// Readiness cannot tell. A full node is unready, and one without a network passes the probe of its own machine.
     pub fn stays_silent(&self, pod: &PodView) -> bool {
-        let serving = self.nodes.values().filter(|node| node.state() == NodeState::Serving);
+        // A node in a minority misses the healthy ones too, and the operator may be on its side.
+        let has_majority =
+            |node: &StatusReply| 2 * node.peers.iter().filter(|it| it.is_reachable).count() >= node.peers.len();
+        let serving = self.nodes.values().filter(|node| node.state() == NodeState::Serving && has_majority(node));
         let views: Vec<_> = serving.flat_map(|node| &node.peers).filter(|peer| peer.name == pod.name).collect();
         let is_missed = views.iter().all(|peer| !peer.is_reachable || peer.health() == Health::Stalled);
         let is_known = pod.is_late || (pod.is_ready && !pod.is_deleting && !views.is_empty());

@@ -68,6 +68,8 @@ pub struct NodeView {
     pub uid: String,
     /// Whether its pod is ready and not being deleted.
     pub is_ready: bool,
+    /// Whether its node runs and is full. Such a pod may or may not be ready.
+    pub is_full: bool,
     /// Whether its pod is being deleted.
     pub is_terminating: bool,
     /// What the node reports about faults, or why it does not answer.

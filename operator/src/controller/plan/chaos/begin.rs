@@ -96,7 +96,9 @@ fn spares_what_is_left(scene: &Scene<'_>, experiment: &Experiment) -> Result<(),
     if disturbed.is_empty() || experiment.allow_quorum_loss {
         return Ok(());
     }
-    let is_away = |node: &&String| !scene.nodes.get(*node).is_some_and(|view| view.is_ready && view.faults.is_ok());
+    let is_away = |node: &&String| {
+        !scene.nodes.get(*node).is_some_and(|view| view.is_ready && !view.is_full && view.faults.is_ok())
+    };
     let away: Vec<String> = scene.members.iter().filter(is_away).cloned().collect();
     disturbed.extend(away.iter().cloned());
     let [n, r, w] = scene.quorums;

@@ -27,7 +27,9 @@ fn advance_one(scene: &Scene<'_>, kill: &ChaosKill) -> ChaosKill {
         (ChaosState::Requested, Some(uid)) if pod.is_none_or(|pod| pod.uid != *uid || pod.is_terminating) => {
             next.state = ChaosState::Injected;
         }
-        (ChaosState::Injected, _) if pod.is_some_and(|pod| pod.is_ready) => next.state = ChaosState::Recovered,
+        (ChaosState::Injected, _) if pod.is_some_and(|pod| pod.is_ready || pod.is_full) => {
+            next.state = ChaosState::Recovered
+        }
         _ => {}
     }
     next

@@ -33,6 +33,7 @@ impl Fixture {
         let view = |ordinal: u32| NodeView {
             uid: format!("pod-{ordinal}"),
             is_ready: true,
+            is_full: false,
             is_terminating: false,
             faults: Ok(FaultStatus { is_allowed: true, experiments: Vec::new() }),
         };

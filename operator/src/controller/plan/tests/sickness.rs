@@ -72,3 +72,18 @@ fn a_full_node_is_restarted_only_while_the_others_can_take_its_reads() {
     world.node(2).set_health(Health::CutOff);
     assert!(message(&world.plan(), "Progressing").ends_with("demo-2 is cut off."));
 }
+
+#[test]
+fn an_operator_beside_the_cut_off_node_does_not_blame_the_others() {
+    let mut world = World::outdated();
+    world.node(0).set_health(Health::CutOff);
+    world.pod(0).revision = World::serving().pod(0).revision.clone();
+    for ordinal in [1, 2] {
+        world.observed.nodes.remove(&ordinal);
+        world.peer(0, ordinal).is_reachable = false;
+    }
+    world.write_objects();
+    assert!(world.shape().forbids_evictions);
+    assert!(said(&world.plan(), "Available").starts_with("True"));
+    assert_eq!(replaced(&world.plan()), None);
+}

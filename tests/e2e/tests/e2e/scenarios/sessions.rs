@@ -56,6 +56,10 @@ fn rounds_after(site: &TestCluster, earlier: &[u64], is_in_memory: bool) -> Vec<
         let report: Value = serde_json::from_str(&line).map_err(|_| format!("{line}{}", log(site, "django", 12)))?;
         assert!(!is_in_memory || report["failed"] == 0, "requests failed: {report:#}\n{}", log(site, "django", 150));
         let rounds: Vec<u64> = serde_json::from_value(report["rounds"].clone()).expect("numbers");
+        assert!(
+            report["failed"].as_u64() <= Some(ROUNDS * rounds.len() as u64),
+            "too many requests failed: {report:#}"
+        );
         let is_enough = |(visitor, now): (usize, &u64)| *now >= earlier.get(visitor).unwrap_or(&0) + ROUNDS;
         if rounds.iter().enumerate().all(is_enough) { Ok(rounds) } else { Err(line) }
     });

@@ -199,12 +199,16 @@ async fn a_node_that_returns_refuses_a_revoked_token_before_it_has_the_new_folde
     eventually("the token is refused", async || open().await.err().filter(|it| it.code == ErrorCode::Unauthenticated))
         .await;
 
-    cluster.nodes[0].stop();
-    cluster.nodes[0].start_with(&[]);
-    cluster.all_serve().await;
+    for restarted in 0..3 {
+        cluster.nodes[restarted].stop();
+        cluster.nodes[restarted].start_with(&[]);
+        cluster.all_serve().await;
+        cluster.all_reach_each_other().await;
+        let refusal = old.session(&cluster.nodes[0].client.to_string(), 1).await.err();
+        assert_eq!(refusal.map(|it| it.code), Some(ErrorCode::Unauthenticated), "after a restart of n{restarted}");
+    }
     let absent = &cluster.nodes[0];
-    let refusal = old.session(&absent.client.to_string(), 1).await.err();
-    assert_eq!(refusal.map(|it| it.code), Some(ErrorCode::Unauthenticated), "also after a restart");
+    assert!(absent.status().await.unwrap().security.unwrap().problem.contains("a peer has revoked"));
     keyring.hand_to(&absent.name);
     keyring.confirmed_by(absent).await;
     keyring.connector("shop").session(&absent.client.to_string(), 1).await.unwrap();

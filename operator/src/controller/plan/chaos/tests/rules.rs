@@ -104,7 +104,9 @@ fn nodes_that_are_away_already_count_as_disturbed() {
     assert_eq!(condition(&plan), "False/ChaosBlastRadius");
     assert!(message(&plan).contains("not ready: demo-4"), "{}", message(&plan));
     fixture.nodes.remove("demo-1");
-    fixture.node("demo-4").is_ready = true;
+    (fixture.node("demo-4").is_ready, fixture.node("demo-4").is_full) = (true, true);
+    assert_eq!(condition(&fixture.reconcile()), "False/ChaosBlastRadius");
+    fixture.node("demo-4").is_full = false;
     assert_eq!(
         condition(&fixture.reconcile()),
         "Unknown/ChaosRequested",
