@@ -411,9 +411,9 @@ impl Handle {
         self.serving.has_changed().is_ok() && !self.liveness.is_stuck()
     }
 
-    /// Whether this node takes client requests, its disk keeps up with them, and it does not drain.
+    /// Whether this node takes client requests, its disk keeps up with them, and it is not about to fail them.
     pub fn is_ready(&self) -> bool {
-        self.is_alive() && !self.syncing.is_stuck() && *self.serving.borrow() && !self.drain.is_active()
+        self.is_alive() && !self.syncing.is_stuck() && *self.serving.borrow() && !self.drain.is_urgent()
     }
 
     /// The connections of the client port.

@@ -15,6 +15,17 @@ use crate::redis::connect;
 
 const DATABASES: [&str; 1] = ["0,bucket=redis,allow=Conditions"];
 const PUT: &str = "PUT /v1/buckets/web/keys/k";
+const KUBELET: &str = "kube-probe/1.34";
+
+async fn first_node_tells(cluster: &Cluster, agent: &str, expected: ServingStatus) {
+    let endpoint = Endpoint::new(format!("http://{}", cluster.nodes[0].client)).unwrap().user_agent(agent).unwrap();
+    eventually(&format!("{agent} is told {expected:?}"), async || {
+        let request = HealthCheckRequest { service: "driftkv.v1.Kv".to_owned() };
+        let answer = HealthClient::new(endpoint.connect_lazy()).check(request).await.ok()?;
+        (answer.get_ref().status() == expected).then_some(())
+    })
+    .await;
+}
 
 async fn readiness_becomes(cluster: &Cluster, expected: &[u16]) {
     eventually(&format!("/readyz says {expected:?}"), async || {
@@ -50,17 +61,13 @@ async fn a_full_node_drains_but_serves_and_returns_when_it_is_needed() {
     cluster.nodes[0].start_with(&["--disk-bytes-reserved", "1000000000000000"]);
     cluster.all_serve().await;
     cluster.all_reach_each_other().await;
-    readiness_becomes(&cluster, &[503, 200, 200]).await;
+    first_node_tells(&cluster, KUBELET, ServingStatus::NotServing).await;
+    first_node_tells(&cluster, "a-client", ServingStatus::Serving).await;
+    readiness_becomes(&cluster, &[200; 3]).await;
     let answer = Http::open(cluster.nodes[0].client, Version::HTTP_11).await.send(PUT, &[], "v").await;
     assert_eq!((answer.status / 100, answer.header("connection")), (2, Some("close")), "{answer:?}");
-    for (agent, expected) in [("kube-probe/1.34", ServingStatus::NotServing), ("a-client", ServingStatus::Serving)] {
-        let endpoint = Endpoint::new(format!("http://{}", cluster.nodes[0].client)).unwrap().user_agent(agent).unwrap();
-        let request = HealthCheckRequest { service: "driftkv.v1.Kv".to_owned() };
-        let answer = HealthClient::new(endpoint.connect_lazy()).check(request).await.unwrap();
-        assert_eq!(answer.get_ref().status(), expected, "{agent}");
-    }
     cluster.nodes[2].stop();
-    readiness_becomes(&cluster, &[200, 200]).await;
+    first_node_tells(&cluster, KUBELET, ServingStatus::Serving).await;
 }
 
 #[tokio::test]
