@@ -33,7 +33,7 @@ impl HttpApi {
         let service = service_fn(|mut request: http::Request<Incoming>| {
             request.extensions_mut().insert(info.clone());
             let (response, client) = (self.router.clone().call(request), info.client.clone());
-            let is_last = self.drain.is_active();
+            let is_last = self.drain.is_urgent();
             response.map_ok(move |mut response| {
                 response.headers_mut().extend(is_last.then(|| (CONNECTION, HeaderValue::from_static("close"))));
                 replies::meter(response.map(Body::new), client)

@@ -65,7 +65,7 @@ async fn a_full_node_drains_but_serves_and_returns_when_it_is_needed() {
     first_node_tells(&cluster, "a-client", ServingStatus::Serving).await;
     readiness_becomes(&cluster, &[200; 3]).await;
     let answer = Http::open(cluster.nodes[0].client, Version::HTTP_11).await.send(PUT, &[], "v").await;
-    assert_eq!((answer.status / 100, answer.header("connection")), (2, Some("close")), "{answer:?}");
+    assert_eq!((answer.status / 100, answer.header("connection")), (2, None), "{answer:?}");
     cluster.nodes[2].stop();
     first_node_tells(&cluster, KUBELET, ServingStatus::Serving).await;
 }
@@ -79,5 +79,7 @@ async fn a_leaving_node_serves_for_its_drain_delay_and_can_be_called_back() {
         cluster.change(EditLayoutRequest { edits, ..EditLayoutRequest::default() }).await;
         readiness_becomes(&cluster, &[200, 200, 200, status]).await;
         assert_eq!(connect(&cluster, 3).await.call(&["SET", "k", "v"]).await.to_string(), "OK");
+        let answer = Http::open(cluster.nodes[3].client, Version::HTTP_11).await.send(PUT, &[], "v").await;
+        assert_eq!(answer.header("connection"), (duty == Duty::Leave).then_some("close"), "{answer:?}");
     }
 }
