@@ -141,7 +141,7 @@ fn standing(inputs: &Inputs<'_>, region: &RegionStatus) -> (Reason, String) {
         Reason::RegionUnknown => format!("No node reports on {name}."),
         Reason::RegionGivenUp if is_given_up_by_restore(inputs, region) => format!(
             "This cluster was restored from a backup, so it cannot share with {name} again. If {name} still runs, keep \
-             it, because it has the newer data. Export the buckets that only this cluster has, and replace this one by \
+             it, because it may have newer data. Export this cluster, which may have writes of its own, and replace it by \
              a new, empty cluster (docs/regions-lost.md). If {name} is lost too, a new cluster can take its place."
         ),
         Reason::RegionGivenUp => {
