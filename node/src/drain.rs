@@ -41,7 +41,7 @@ pub struct Drain(Arc<State>);
 struct State {
     is_asked_by_core: AtomicBool,
     is_cut_off: AtomicBool,
-    is_full: AtomicBool,
+    is_only_full: AtomicBool,
     by_probe: Evidence,
     by_operator: Evidence,
     reconnects: watch::Sender<()>,
@@ -69,9 +69,9 @@ impl Drain {
             || (self.is_cut_off() && (by_probe.is_valid() || by_operator.is_valid()))
     }
 
-    /// Whether this node drains and will fail its clients. A full one goes on serving them.
+    /// Whether this node drains and will fail its clients. A full one goes on serving them, unless it leaves.
     pub fn is_urgent(&self) -> bool {
-        self.is_active() && !self.0.is_full.load(Ordering::Relaxed)
+        self.is_active() && !self.0.is_only_full.load(Ordering::Relaxed)
     }
 
     /// Whether this node reaches too few peers for a quorum.
@@ -80,8 +80,9 @@ impl Drain {
     }
 
     /// Takes what core knows.
-    pub fn follow(&self, should_drain: bool, health: Health) {
-        self.0.is_full.store(matches!(health, Health::DiskFull | Health::IndexFull), Ordering::Relaxed);
+    pub fn follow(&self, should_drain: bool, is_leaving: bool, health: Health) {
+        let is_full = matches!(health, Health::DiskFull | Health::IndexFull);
+        self.0.is_only_full.store(is_full && !is_leaving, Ordering::Relaxed);
         self.0.is_asked_by_core.store(should_drain, Ordering::Relaxed);
         self.0.is_cut_off.store(health == Health::CutOff, Ordering::Relaxed);
     }
@@ -149,6 +150,20 @@ async fn close_connections(handle: &Handle) {
             wait = wait.saturating_mul(2);
             drain.0.reconnects.send_replace(());
             handle.clients().close_http2();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Drain, Health};
+
+    #[test]
+    fn a_full_node_tells_all_balancers_only_when_it_leaves() {
+        let drain = Drain::default();
+        for is_leaving in [false, true, false] {
+            drain.follow(true, is_leaving, Health::DiskFull);
+            assert_eq!((drain.is_active(), drain.is_urgent()), (true, is_leaving));
         }
     }
 }

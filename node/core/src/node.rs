@@ -327,7 +327,12 @@ impl Node {
     /// Whether balancers should send clients to other nodes, because this one is sick or about to leave.
     /// A node that is cut off cannot know that.
     pub fn should_drain(&self) -> bool {
-        self.rebalancing.is_draining() || self.shared.is_sick_and_dispensable()
+        self.is_leaving() || self.shared.is_sick_and_dispensable()
+    }
+
+    /// Whether this node has handed everything over, and will soon leave its cluster.
+    pub fn is_leaving(&self) -> bool {
+        self.rebalancing.is_draining()
     }
 
     /// Whether this data directory can never serve again, because it was rolled back or has left its cluster.

@@ -93,6 +93,7 @@ impl Health {
 
 /// Tells only Kubernetes that a full node drains, because the `ping` of released clients asks the same question.
 /// A service name of its own would restart all pods, and older nodes would not know it.
+/// Istio's sidecar passes the kubelet's user agent on.
 #[derive(Debug)]
 pub struct HealthApi {
     reported: HealthService,

@@ -415,7 +415,7 @@ impl Engine {
         // Order: this comes before the replies, which would otherwise name the version before their own.
         self.layout_version.store(self.node.layout().map_or(0, |layout| layout.version), Ordering::Relaxed);
         self.health.send_if_modified(|health| std::mem::replace(health, self.node.health()) != *health);
-        self.drain.follow(self.node.should_drain(), self.node.health());
+        self.drain.follow(self.node.should_drain(), self.node.is_leaving(), self.node.health());
         let now = Instant::now();
         for effect in effects {
             match effect {
