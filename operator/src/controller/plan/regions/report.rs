@@ -139,10 +139,11 @@ fn standing(inputs: &Inputs<'_>, region: &RegionStatus) -> (Reason, String) {
     let reason = reasons.iter().find(|(word, _)| word == state).map_or(Reason::RegionUnknown, |(_, reason)| *reason);
     let mut message = match reason {
         Reason::RegionUnknown => format!("No node reports on {name}."),
-        Reason::RegionGivenUp if is_given_up_by_restore(inputs, region) => format!(
-            "This cluster was restored from a backup, so it cannot share with {name} again. If {name} still runs, keep \
-             it, because it may have newer data. Export this cluster, which may have writes of its own, and replace it by \
-             a new, empty cluster (docs/regions-lost.md). If {name} is lost too, a new cluster can take its place."
+        Reason::RegionGivenUp if may_be_given_up_by_restore(inputs, region) => format!(
+            "{name} is given up for good, and this cluster was restored from a backup. If {name} ran before that restore \
+             and still runs, keep it, because it may have newer data. Export this cluster, which may have writes of its own, \
+             and replace it by a new, empty cluster (docs/regions-lost.md). If {name} is lost, or if you gave it up \
+             yourself, a new, empty cluster can take its place."
         ),
         Reason::RegionGivenUp => {
             format!("{name} was given up, and waits for a new, empty cluster. Remove it from the spec if none comes.")
@@ -171,8 +172,8 @@ fn has_outdated_ca(inputs: &Inputs<'_>, region: &str) -> bool {
     serving(inputs).flat_map(|(_, node)| &node.regions).any(|view| view.name == region && view.has_outdated_ca)
 }
 
-/// Whether the restore of this cluster has given `region` up, and no person.
-fn is_given_up_by_restore(inputs: &Inputs<'_>, region: &RegionStatus) -> bool {
+/// Whether the restore of this cluster may have given `region` up. The layout does not record who did.
+fn may_be_given_up_by_restore(inputs: &Inputs<'_>, region: &RegionStatus) -> bool {
     let spec = &inputs.cluster.spec;
     let gone = inputs.observed.layout.iter().flat_map(|layout| &layout.regions_gone).rfind(|it| it.name == region.name);
     let is_in_spec = gone.is_some_and(|gone| spec.regions_gone().iter().any(|id| *gone.cluster_id == *id));
