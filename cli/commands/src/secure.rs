@@ -83,6 +83,7 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
     let mut changed = store::save(out, &state, spec, redis).map_err(unfinished)?;
     changed.extend(regions::save(out, &state, manifest.spec.region.as_deref()).map_err(unfinished)?);
     note_external(spec);
+    state.keys.ineffective_default(manifest.spec.databases()).iter().for_each(|why| style::note(why));
     style::print_text(&advice::Run { out, spec, state: &state, nodes: &nodes, changed: &changed }.text())
 }
 

@@ -32,6 +32,17 @@ impl ClusterCredentials {
         named.chain(preferred).find(|number| usable.contains(number)).or(usable.first()).copied()
     }
 
+    /// Explains the first entry of a `defaultFor` that has no effect.
+    pub fn ineffective_default(&self, databases: &[DatabaseSpec]) -> Option<String> {
+        databases.iter().find_map(|DatabaseSpec { number, default_for, .. }| {
+            let user = default_for.iter().find(|user| self.redis_database(user, databases, &[]) != Some(*number))?;
+            Some(format!(
+                "defaultFor of Redis database {number} has no effect for {user:.63}. Name each user only once, and \
+                 only users that may read its bucket."
+            ))
+        })
+    }
+
     /// The URL of `user` with that database, once it has a token.
     pub fn redis_url(&self, user: &str, host: &str, redis: RedisEndpoint<'_>, preferred: &[u32]) -> Option<String> {
         let number = self.redis_database(user, redis.databases, preferred)?;

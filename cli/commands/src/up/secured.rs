@@ -94,6 +94,7 @@ impl Security {
         save(plan, state, &self.spec)?;
         self.take_from_siblings(plan)?;
         crate::secure::note_external(&self.spec);
+        state.keys.ineffective_default(plan.spec.databases()).iter().for_each(|why| style::note(why));
         plan.reach_with(&Connector::default().with_credentials(credentials(&plan.data().join(ADMIN))?));
         let folder = plan.data().join(NODE);
         let flags =

@@ -48,14 +48,8 @@ impl Step<'_> {
 
     /// The first entry of a `defaultFor` that has no effect.
     pub(super) fn refused_default(&self, credentials: &ClusterCredentials) -> Option<Error> {
-        self.cluster.spec.databases().iter().find_map(|DatabaseSpec { number, default_for, .. }| {
-            let user = default_for.iter().find(|user| self.database_by_spec(credentials, user) != Some(*number))?;
-            let why = format!(
-                "defaultFor of Redis database {number} has no effect for {user:.63}. Name each user only once, and \
-                 only users that may read its bucket."
-            );
-            Some(Error::Declined { reason: Reason::InvalidSpec, why })
-        })
+        let why = credentials.ineffective_default(self.cluster.spec.databases())?;
+        Some(Error::Declined { reason: Reason::InvalidSpec, why })
     }
 
     fn database_by_spec(&self, credentials: &ClusterCredentials, user: &str) -> Option<u32> {
