@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use driftkv_core::effect::Shown;
 use driftkv_core::id::Key;
+use driftkv_core::redis::without_evicted;
 use driftkv_core::store::StoreError;
 use driftkv_json::ExportLine;
 use driftkv_proto::v1;
@@ -83,8 +84,9 @@ pub fn run(flags: &Salvage, report: &mut dyn FnMut(String)) -> Result<(), Salvag
     if flags.is_leader_mode().is_some_and(|asked| Some(asked) != is_leader_mode) {
         return Err(SalvageError::OtherMode);
     }
-    let wall_ms = unix_ms();
+    let (wall_ms, layout) = (unix_ms(), source.layout());
     let damaged = source.read(|key, state| {
+        let state = without_evicted(&state, layout.as_ref().map_or(0, |layout| layout.horizon_of(&key)));
         exporter.add(&key, Shown::of(&key, &state, is_leader_mode.unwrap_or(false), wall_ms)).map_err(failed)
     })?;
     report_skipped(&source, &damaged, report);

@@ -31,7 +31,8 @@ mod templates;
 
 pub use backups::BackupsSpec;
 pub(crate) use buckets::NEVER;
-pub use buckets::{BucketSpec, Conflicts};
+pub use buckets::{BucketSpec, Conflicts, EvictAbove};
+pub use driftkv_config::buckets::TARGET_REFUSED;
 pub use limits::LimitsSpec;
 pub use pods::{Effect, Matching, PodsSpec, PullSecret, Toleration};
 pub use quota::MaxBytes;
@@ -122,7 +123,7 @@ pub const KIND: &str = "KVCluster";
         .message("the name of a bucket must have at most limits.keyBytesMax bytes")),
     x_kube(validation = Rule::new("!has(self.redis) || self.redis.databases.all(database, size(bytes(database.bucket)) <= self.limits.keyBytesMax)")
         .message("the bucket of a database must have at most limits.keyBytesMax bytes").field_path(".redis")),
-    x_kube(validation = buckets::each("self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum))")
+    x_kube(validation = buckets::each("self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum) || has(bucket.evictAbove))")
         .message("a bucket can only have a defaultTtl and quotas if mode is Leader, because the leader orders all writes and asks a majority")),
     x_kube(validation = Rule::new("!has(self.region) || self.mode != 'Leader'")
         .message("a cluster with a leader cannot share buckets with other regions").field_path(".region")),

@@ -98,3 +98,25 @@ tests:
   - expr: count by (alertname, pod) (ALERTS{alertstate="firing",pod!=""})
     eval_time: 16m
     exp_samples: []
+- name: the room that is left while a node blocks reaping, and a cache that does not shrink
+  interval: 1m
+  input_series:
+  - {series: 'driftkv_reap_blocked{pod="blocked"}', values: 1x30}
+  - {series: 'driftkv_index_bytes{pod="blocked",state="limit"}', values: 10000x30}
+  - {series: 'driftkv_index_bytes{pod="blocked",state="used"}', values: 0+10x30}
+  - {series: 'driftkv_disk_bytes{pod="blocked",state="free"}', values: 10000x30}
+  - {series: 'driftkv_disk_bytes{pod="blocked",state="reserved"}', values: 100x30}
+  - {series: 'driftkv_log_bytes{pod="blocked",state="live"}', values: 0+10x30}
+  - {series: 'driftkv_quota_used_ratio{pod="blocked"}', values: 0+0.01x30}
+  - {series: 'driftkv_reap_blocked{pod="growing"}', values: 0x30}
+  - {series: 'driftkv_quota_used_ratio{pod="growing"}', values: 0+0.01x30}
+  - {series: 'driftkv_cache_used_ratio{pod="growing"}', values: 2x30}
+  - {series: 'driftkv_cache_used_ratio{pod="blocked"}', values: 1.1x30}
+  promql_expr_test:
+  - expr: count by (alertname, pod) (ALERTS{alertstate="firing",alertname=~".*(NodeAway|Cache).*"})
+    eval_time: 25m
+    exp_samples:
+    - {labels: '{alertname="DriftkvNodeAwayDiskFills",pod="blocked"}', value: 1}
+    - {labels: '{alertname="DriftkvNodeAwayIndexFills",pod="blocked"}', value: 1}
+    - {labels: '{alertname="DriftkvNodeAwayQuotaFills",pod="blocked"}', value: 1}
+    - {labels: '{alertname="DriftkvCacheAboveTarget",pod="growing"}', value: 1}

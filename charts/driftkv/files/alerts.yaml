@@ -289,6 +289,43 @@ groups:
     annotations:
       summary: "While a region or one of its nodes is away, the fullest quota on {{ $labels.namespace }}/{{ $labels.pod }} lasts for {{ $value | humanizeDuration }}"
       runbook_url: docs/troubleshooting.md#a-region-is-away-and-room-runs-out
+  - alert: DriftkvNodeAwayDiskFills
+    expr: >-
+      clamp_min(max by (namespace, pod) (driftkv_disk_bytes{state="free"}) - max by (namespace, pod) (driftkv_disk_bytes{state="reserved"}), 0)
+      / (sum by (namespace, pod) (deriv(driftkv_log_bytes{state="live"}[30m])) > 0) < 7 * 86400
+      and max by (namespace, pod) (driftkv_reap_blocked == 1)
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "While a node blocks reaping, the disk of {{ $labels.namespace }}/{{ $labels.pod }} lasts for {{ $value | humanizeDuration }}"
+      runbook_url: docs/troubleshooting.md#a-node-is-away-and-room-runs-out
+  - alert: DriftkvNodeAwayIndexFills
+    expr: >-
+      clamp_min(0.9 * max by (namespace, pod) (driftkv_index_bytes{state="limit"} > 0) - max by (namespace, pod) (driftkv_index_bytes{state="used"}), 0)
+      / (sum by (namespace, pod) (deriv(driftkv_index_bytes{state="used"}[30m])) > 0) < 7 * 86400
+      and max by (namespace, pod) (driftkv_reap_blocked == 1)
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "While a node blocks reaping, the index of {{ $labels.namespace }}/{{ $labels.pod }} takes new keys for {{ $value | humanizeDuration }}"
+      runbook_url: docs/troubleshooting.md#a-node-is-away-and-room-runs-out
+  - alert: DriftkvNodeAwayQuotaFills
+    expr: >-
+      clamp_min(1 - max by (namespace, pod) (driftkv_quota_used_ratio), 0)
+      / (max by (namespace, pod) (deriv(driftkv_quota_used_ratio[30m])) > 0) < 7 * 86400
+      and max by (namespace, pod) (driftkv_reap_blocked == 1)
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "While a node blocks reaping, the fullest quota on {{ $labels.namespace }}/{{ $labels.pod }} lasts for {{ $value | humanizeDuration }}"
+      runbook_url: docs/troubleshooting.md#a-node-is-away-and-room-runs-out
+  - alert: DriftkvCacheAboveTarget
+    expr: max by (namespace, pod) (driftkv_cache_used_ratio) > 1.5
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "A cache on {{ $labels.namespace }}/{{ $labels.pod }} has {{ $value | humanize }} times its target"
+      runbook_url: docs/troubleshooting.md#a-cache-stays-above-its-target
   - alert: DriftkvBackupHoldLasts
     expr: max by (namespace, pod) (driftkv_backup_hold) > 0
     for: 1h

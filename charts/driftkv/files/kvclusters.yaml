@@ -132,6 +132,34 @@ spec:
                           the defaultTtl of a bucket must be never, or a duration of at least 1s, such as
                           90s, 1h30m or 7d
                         rule: self.matches('^never$|[1-9]')
+                    evictAbove:
+                      description: |-
+                        Makes it a cache. Above this size, the Redis keys that were created first are deleted, also those without an expiry.
+                        A change replaces no pod. Its first use ends the way back to release 0.4.0.
+                      nullable: true
+                      properties:
+                        bytes:
+                          description: The same for the size of their records, such as 500Mi or 10G.
+                          minimum: 1
+                          nullable: true
+                          pattern: ^[1-9]([0-9]{0,17}|[0-9]{0,5}([kMGT]|[KMGT]i))$
+                          x-kubernetes-int-or-string: true
+                        includeExisting:
+                          description: >-
+                            Allows eviction to begin although the bucket holds keys. It counts only for the
+                            first target of a bucket.
+                          nullable: true
+                          type: boolean
+                        keys:
+                          description: How many keys it keeps. Deleted and expired ones count until they are reaped.
+                          maximum: 1000000000000000
+                          minimum: 1
+                          nullable: true
+                          type: integer
+                      type: object
+                      x-kubernetes-validations:
+                      - message: evictAbove needs keys, bytes or both
+                        rule: has(self.keys) || has(self.bytes)
                     maxBytes:
                       description: >-
                         The same for the size of their records, such as 500Mi or 10G. Each key counts
@@ -528,6 +556,23 @@ spec:
                           x-kubernetes-validations:
                           - message: the bucket of a database must be a whole name, without spaces or any of * , ; =
                             rule: self.matches('^[^*,;=[:space:][:cntrl:]]+$')
+                        defaultExpiry:
+                          description: |-
+                            How long a new key lives if its command gives it no expiry, such as 90s, 1h30m or 7d. It needs release 0.5.0.
+                            Keep rate limits in another database, because some set their window only on a key without an expiry.
+                          maxLength: 24
+                          minLength: 1
+                          nullable: true
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              the defaultExpiry of a database must be a duration of at least 1s, such as 90s,
+                              1h30m or 7d
+                            rule: self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$')
+                          - message: >-
+                              the defaultExpiry of a database must be a duration of at least 1s, such as 90s,
+                              1h30m or 7d
+                            rule: self.matches('[1-9]')
                         defaultFor:
                           description: >-
                             The users whose `redis-url` names this database, although they may use others
@@ -1111,7 +1156,7 @@ spec:
               message: >-
                 a bucket can only have a defaultTtl and quotas if mode is Leader, because the
                 leader orders all writes and asks a majority
-              rule: "!has(self.buckets) || self.buckets.all(bucket, self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum)))"
+              rule: "!has(self.buckets) || self.buckets.all(bucket, self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum) || has(bucket.evictAbove)))"
             - fieldPath: .region
               message: a cluster with a leader cannot share buckets with other regions
               rule: "!has(self.region) || self.mode != 'Leader'"

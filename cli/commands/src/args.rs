@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 
 pub mod backup;
+pub mod cache;
 mod delete;
 mod kv;
 pub mod layout;
@@ -178,6 +179,12 @@ pub enum Command {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Let a bucket evict its oldest Redis keys, or end that
+    ///
+    /// This is for nodes that you start yourself. Under `driftkv up` and on Kubernetes, `evictAbove` in
+    /// the manifest decides. `driftkv status` shows the caches.
+    #[command(subcommand)]
+    Cache(cache::CacheCommand),
     /// List the keys whose record is damaged on some node, or give up those that cannot heal
     ///
     /// A node heals a damaged record from the other owners by itself, so the list is usually empty. A

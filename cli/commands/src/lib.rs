@@ -13,6 +13,7 @@ pub mod args;
 mod backup;
 mod bootstrap;
 pub mod buckets;
+mod cache;
 pub mod chaos;
 mod cluster_file;
 pub mod connector;
@@ -74,6 +75,7 @@ pub async fn run(command: Command) -> Result<(), Failure> {
         Command::Ring { args, connection } => ring::run(&args, &Endpoints::find(&connection)?).await,
         Command::Inspect { args, connection } => inspect::run(&args, &Endpoints::find(&connection)?).await,
         Command::Buckets { args, connection } => buckets::run(&args, &Endpoints::find(&connection)?).await,
+        Command::Cache(command) => cache::run(&command).await,
         Command::Damage(args) => damage::run(&args, &Endpoints::find(args.connection())?).await,
         Command::Dashboard { args, connection } => dashboard::run(&args, &connection).await,
         Command::Layout(command) => layout::run(&command, &Endpoints::find(command.connection())?).await,

@@ -19,6 +19,7 @@ use crate::layout::{named, progress};
 use crate::style::{self, Paint, bytes, count, hex, one_line};
 use crate::{leader, region};
 
+mod caches;
 mod divergence;
 mod health;
 mod limits;
@@ -135,6 +136,8 @@ impl Seen {
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         let security = Summary::of(&known(&self.answers)).remarks(now_ms);
         let limits = [limits::clients, limits::quotas].into_iter().flat_map(|lines| lines(&known(&self.answers)));
+        let caches = self.layout.iter().flat_map(|layout| caches::remarks(layout, &known(&self.answers)));
+        let limits = limits.chain(caches).chain(survey::way_back(&known(&self.answers)));
         for line in reaping::remarks(&known(&self.answers)).into_iter().chain(security).chain(limits) {
             out += &format!("{}\n", wrapped(&line, width));
         }
@@ -408,7 +411,7 @@ fn node_json(status: &StatusReply) -> Value {
         "leadership": leader::json(status), "partitionsDirty": status.partitions_dirty, "syncs": status.syncs, "recordsSynced": status.records_synced,
         "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold, "settings": status.settings,
         "reaping": status.reaping.as_ref().map(reaping::json), "index": index,
-        "quotas": limits::quotas_json(status), "clients": limits::clients_json(status),
+        "quotas": limits::quotas_json(status), "caches": caches::json(status), "clients": limits::clients_json(status),
         "redisRefusals": redis::refusals_json(status), "redisErrors": redis::errors_json(status),
         "largeKeys": redis::large_keys_json(status),
         "store": status.store.as_ref().map(store::json),

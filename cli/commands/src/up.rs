@@ -6,6 +6,7 @@
 //! `regions`), a file with several regions (`several`), and the throwaway node of `--single` (`single`).
 
 pub mod anew;
+pub mod caches;
 #[cfg_attr(not(feature = "dashboard"), path = "up/no_dashboard.rs")]
 mod dashboard;
 pub mod data_dir;
@@ -297,9 +298,10 @@ async fn watch(plan: &Plan, group: &mut Group, stop: &mut Stop<'_>, resumed: Res
     if !resumed.needs_resize && plan.nodes.iter().any(|node| node.is_zone_new) {
         end_changes(plan, group);
     }
-    // Commands that follow the last line should find the regions in the layout.
-    let mut order = pin!(regions::order(plan));
-    let remarks = timeout(ORDER_AWAITED, &mut order).await.ok();
+    // Commands that follow the last line should find the regions and the caches in the layout.
+    let (mut order, mut caches) = (pin!(regions::order(plan)), pin!(caches::order(plan, say)));
+    let (remarks, declared) = tokio::join!(timeout(ORDER_AWAITED, &mut order), timeout(ORDER_AWAITED, &mut caches));
+    let (remarks, mut is_declaring) = (remarks.ok(), declared.is_err());
     let mut is_ordering = remarks.is_none();
     let next_steps = stop.company.map_or_else(|| plan.next_steps(), |company| company.serves(plan));
     say(&plan.table(paint, group.pids()));
@@ -309,6 +311,7 @@ async fn watch(plan: &Plan, group: &mut Group, stop: &mut Stop<'_>, resumed: Res
         tokio::select! {
             () = stop.next() => return say(&format!("\nstopping {}; Ctrl-C again kills them\n", stop.nodes(plan))),
             event = group.next() => say(&(describe(paint, plan, &event) + "\n")),
+            () = &mut caches, if is_declaring => is_declaring = false,
             remarks = &mut order, if is_ordering => {
                 is_ordering = false;
                 say(&format!("{remarks}the regions of {} are ordered\n", plan.name));

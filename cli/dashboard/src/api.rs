@@ -14,8 +14,8 @@ use serde::Serialize;
 use crate::Trouble;
 
 pub use calls::{
-    Answer, Applied, BucketSizes, Disturbance, Fault, Heal, Healed, Inspected, Intent, LoadOrder, LoadPreview, Nothing,
-    Op, Participant, Placement, Preview, ReadMode, Request, Subject,
+    Answer, Applied, BucketSizes, CacheFigures, Disturbance, Fault, Heal, Healed, Inspected, Intent, LoadOrder,
+    LoadPreview, Nothing, Op, Participant, Placement, Preview, ReadMode, Request, Subject,
 };
 pub use regions::{Backlog, Region, RegionState, SharedBucket};
 pub use snapshot::{

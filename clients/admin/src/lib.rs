@@ -21,6 +21,7 @@
 pub mod applications;
 mod ask;
 pub mod buckets;
+pub mod caches;
 pub mod clocks;
 pub mod damage;
 mod endpoint;

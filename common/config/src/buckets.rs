@@ -11,6 +11,9 @@ use crate::quota::Quota;
 
 /// The most buckets that can be declared. Any other bucket works too, with the cluster's settings.
 pub const BUCKETS_MAX: usize = 256;
+/// How a node begins the refusal of a cache's target that looks like a slip. Only a person may repeat such an order,
+/// because it would pass as soon as the bucket happens to be empty.
+pub const TARGET_REFUSED: &str = "this target is refused";
 
 /// What becomes of concurrent puts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

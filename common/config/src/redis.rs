@@ -7,7 +7,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::cluster::ClusterConfig;
+use crate::cluster::{ClusterConfig, TTL_MS_MAX};
 
 /// The highest number of a database.
 pub const NUMBER_MAX: u32 = 255;
@@ -37,6 +37,8 @@ pub struct Database {
     pub bucket: String,
     /// What it allows besides the commands that are always served.
     pub allow: BTreeSet<Allowance>,
+    /// How long a new key lives that gets no expiry from its command.
+    pub default_expiry_ms: Option<u64>,
 }
 
 /// The declared databases of a cluster. Without any, nodes do not listen for Redis clients. Clones share them.
@@ -65,6 +67,8 @@ pub enum DatabaseProblem {
     BucketLength { bytes: usize, bytes_max: u32 },
     #[error("is that of an earlier database; each database needs a number and a bucket of its own")]
     Twice,
+    #[error("must be above 0 and at most a hundred years; without it, keys do not expire")]
+    Expiry,
 }
 
 /// A word that names no allowance.
@@ -126,6 +130,11 @@ impl Databases {
                 (number > NUMBER_MAX, "number", DatabaseProblem::Number(number)),
                 (!(1..=bytes_max as usize).contains(&bytes), "bucket", length),
                 (!buckets.insert(database.bucket.clone()), "bucket", DatabaseProblem::Twice),
+                (
+                    database.default_expiry_ms.is_some_and(|ms| !(1..=TTL_MS_MAX).contains(&ms)),
+                    "defaultExpiry",
+                    DatabaseProblem::Expiry,
+                ),
                 (by_number.insert(number, database).is_some(), "number", DatabaseProblem::Twice),
             ];
             let broken = rules.into_iter().filter(|(is_broken, ..)| *is_broken);
@@ -156,7 +165,12 @@ mod tests {
 
     #[test]
     fn each_broken_rule_is_reported_with_its_place() {
-        let database = |number, bucket: &str| Database { number, bucket: bucket.to_owned(), allow: BTreeSet::new() };
+        let database = |number, bucket: &str| Database {
+            number,
+            bucket: bucket.to_owned(),
+            allow: BTreeSet::new(),
+            default_expiry_ms: None,
+        };
         let declared = vec![database(0, "a"), database(0, "b"), database(256, "a"), database(2, "")];
         let errors = Databases::new(declared, &ClusterConfig::default()).err().unwrap_or_default();
         let places: Vec<_> = errors.iter().map(|error| (error.index, error.field)).collect();

@@ -159,7 +159,12 @@ mod tests {
     #[test]
     fn a_shared_database_with_counters_needs_per_region() {
         let check = |bucket: &str, allow: &[Allowance]| {
-            let database = Database { number: 0, bucket: bucket.to_owned(), allow: allow.iter().copied().collect() };
+            let database = Database {
+                number: 0,
+                bucket: bucket.to_owned(),
+                allow: allow.iter().copied().collect(),
+                default_expiry_ms: None,
+            };
             let databases = Databases::new(vec![database], &ClusterConfig::default());
             databases.is_ok_and(|databases| declared("us", "kv:1", "us").check_databases(&databases).is_ok())
         };

@@ -8,8 +8,10 @@ use crate::cluster::change::{self, Ask};
 use crate::data::causality::State;
 use crate::data::held::Held;
 use crate::data::index::{positions, walk};
+use crate::data::redis::without_evicted;
 use crate::data::tree::partition_range;
 use crate::node::Node;
+use crate::repair::eviction;
 use crate::repair::regions::refill;
 use crate::serve::replica::{Loaded, load};
 use crate::shared::effect::{
@@ -42,7 +44,7 @@ impl Node {
                     .shared
                     .layout
                     .as_ref()
-                    .map(|layout| change::next_layout(&self.shared, layout, &order, self.shared.wall_ms()));
+                    .map(|layout| change::next_layout(store, &self.shared, layout, &order, self.shared.wall_ms()));
                 proposal.transpose().map_or_else(AdminReply::Refused, |it| AdminReply::Layout(it.map(Box::new)))
             }
             AdminRequest::Lead { .. } if self.shared.leader().is_none() => {
@@ -113,7 +115,8 @@ impl Node {
 
     /// All that this node holds of `key`. Asks no other node, and repairs nothing.
     pub(crate) fn inspect(&self, store: &dyn Store, key: &Key) -> Loaded<Inspected> {
-        let held = |state: &State| Held::of(key, state, self.shared.leader().is_some(), self.shared.wall_ms());
+        let (horizon, is_led) = (self.shared.horizon_of(key), self.shared.leader().is_some());
+        let held = |state: &State| Held::of(key, &without_evicted(state, horizon), is_led, self.shared.wall_ms());
         let local = match load(store, key)? {
             Ok(local) => local,
             Err(entry) => return Ok(Err(entry)),
@@ -166,6 +169,7 @@ impl Node {
             index: self.admission.index.status(),
             large_keys: self.shared.large_keys(),
             quotas: self.quotas.usage(&self.shared),
+            caches: eviction::status(&self.shared, &self.quotas),
             mark: self.shared.outbox.mark,
             restore_floor: self.reaping.restore_floor(),
             hold: self.shared.hold,

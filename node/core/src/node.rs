@@ -48,9 +48,11 @@ use crate::data::minting::Minting;
 use crate::placement::layout::Layout;
 use crate::placement::membership::Membership;
 use crate::repair::antientropy::AntiEntropy;
+use crate::repair::eviction::Eviction;
 use crate::repair::healing::Healing;
 use crate::repair::hints::Hints;
 use crate::repair::reap::Reaping;
+use crate::repair::reclaim::Reclaiming;
 use crate::repair::regions::Regions;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::coordinator::{FetchOp, Forwards, PutOp};
@@ -81,6 +83,8 @@ pub struct Node {
     pub(crate) lead: Lead,
     pub(crate) rebalancing: Rebalancing,
     pub(crate) reaping: Reaping,
+    eviction: Eviction,
+    reclaiming: Reclaiming,
     pub(crate) regions: Regions,
     pub(crate) surveys: Surveys,
     pub(crate) listings: Listings,
@@ -130,6 +134,8 @@ impl Node {
             changes: LayoutChanges::default(),
             lead: Lead::default(),
             healing: Healing::default(),
+            eviction: Eviction::default(),
+            reclaiming: Reclaiming::default(),
             rebalancing: Rebalancing::default(),
             regions: Regions::default(),
             surveys: Surveys::default(),
@@ -252,6 +258,8 @@ impl Node {
             self.watches.wake(&self.shared).filter(|_| !planted(Bug::NoWakeForWatches)),
             self.regions.wake(&self.shared),
             self.surveys.wake(&self.shared),
+            self.eviction.wake(&self.shared),
+            self.reclaiming.wake(&self.shared),
             self.rebalancing.wake(&self.shared, &self.admission),
             self.reaping.wake(&self.shared, &self.admission),
         ]
@@ -464,6 +472,7 @@ impl Node {
         if let Some(next) = joined.filter(|_| self.changes.is_idle()) {
             self.changes.propose_steps(store, &mut self.shared, next);
         }
+        self.make_room(store)?;
         self.tick_reaping(store)
     }
 }

@@ -15,6 +15,7 @@
 pub mod admission;
 pub(crate) mod coordinator;
 mod cost;
+pub(crate) mod expired;
 pub(crate) mod handover;
 pub(crate) mod hedge;
 mod kinds;

@@ -9,6 +9,7 @@
 //! - `health`: who can work, and who gets a job
 //! - `features`: what the releases of the other members and regions can do
 //! - `learned`: what this node remembers of them on its disk
+//! - `clocks`, `caches`: which time the members agree on, and what is evicted
 //! - `large_keys`: which keys are near a limit
 //! - `links`: which other regions answer
 //! - `respond`, `pace`: how requests are answered, and how fast
@@ -16,6 +17,8 @@
 //!
 //! Invariant: nothing here calls a protocol.
 
+mod caches;
+pub(crate) mod clocks;
 pub mod effect;
 mod features;
 pub(crate) mod forwarded;
@@ -45,6 +48,8 @@ use crate::base::time::Time;
 use crate::base::timers::Timers;
 use crate::placement::layout::{Layout, Leader};
 use crate::placement::ring::Ring;
+use caches::CacheActivity;
+use clocks::ClockReading;
 use effect::{BackupHold, Effect, Origin};
 use health::HealthMonitor;
 use large_keys::LargeKeys;
@@ -63,8 +68,14 @@ pub(crate) struct Shared {
     pub(crate) monitor: HealthMonitor,
     pub(crate) links: Links,
     pub(crate) learned: Learned,
+    pub(crate) clocks: BTreeMap<Incarnation, ClockReading>,
+    pub(crate) caches: BTreeMap<String, CacheActivity>,
+    /// The protocol level that a write has missed in the layout (`features`).
+    wanted_level: u32,
     pub(crate) layout: Option<Layout>,
     pub(crate) ring: Option<Ring>,
+    /// [`Layout::ring_version`].
+    pub(crate) ring_version: u64,
     pub(crate) timers: Timers<Operation>,
     /// Operations that read or wrote the store in this batch. They must not answer before the
     /// commit of the batch is synced.
@@ -98,8 +109,12 @@ impl Shared {
             monitor: HealthMonitor::default(),
             links: Links::default(),
             learned: Learned::default(),
+            clocks: BTreeMap::new(),
+            caches: BTreeMap::new(),
+            wanted_level: 0,
             layout: None,
             ring: None,
+            ring_version: 0,
             timers: Timers::default(),
             opened: Vec::new(),
             boot_commit: CommitNo(u64::MAX),

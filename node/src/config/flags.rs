@@ -230,7 +230,8 @@ pub struct Flags {
     pub buckets: Vec<Declared>,
     /// A database of the Redis API, such as `0,bucket=sessions,allow=Conditions+Counters`. It can also allow
     /// `Scripts`, `ManyKeys` and `PerRegion`, or `none`. Repeat the flag for more databases, or separate them by `;`. The file
-    /// has a list `redis-databases`, each with `number`, `bucket` and a list `allow`
+    /// has a list `redis-databases`, each with `number`, `bucket` and a list `allow`. With `default-expiry=1d`, new keys
+    /// that get no expiry have that one
     #[arg(long = "redis-database", env = "DRIFTKV_REDIS_DATABASE", help_heading = CLUSTER,
           value_name = "NUMBER,SETTING=VALUE", value_delimiter = ';')]
     pub redis_databases: Vec<DeclaredDatabase>,

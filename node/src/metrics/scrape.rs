@@ -7,7 +7,7 @@
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use driftkv_core::effect::{AdminReply, AdminRequest, Health, IndexStatus, Status};
+use driftkv_core::effect::{AdminReply, AdminRequest, CacheStatus, Health, IndexStatus, Status};
 use driftkv_proto::faults::kinds;
 use driftkv_proto::v1::SecurityStatus;
 use driftkv_wire::health;
@@ -108,6 +108,7 @@ impl Snapshot {
             register_index(&mut registry, status.index);
             register_damage(&mut registry, status);
             register_quotas(&mut registry, status);
+            register_caches(&mut registry, &status.caches);
             register_large_keys(&mut registry, status);
             register_moves(&mut registry, status);
             register_reaping(&mut registry, status);
@@ -155,6 +156,24 @@ fn register_quotas(registry: &mut Registry, status: &Status) {
     let fullest = Gauge::<f64, AtomicU64>::default();
     fullest.set(limits.filter_map(|(used, max)| Some(used as f64 / max?.max(1) as f64)).fold(0.0, f64::max));
     registry.register("quota_used_ratio", "How much of the fullest quota of a bucket or user is used", fullest);
+}
+
+/// Like the quotas, these have no names.
+fn register_caches(registry: &mut Registry, caches: &[CacheStatus]) {
+    let sum = |count: fn(&CacheStatus) -> u64| caches.iter().map(count).sum::<u64>();
+    let (fullest, age) = (Gauge::<f64, AtomicU64>::default(), Gauge::<f64, AtomicU64>::default());
+    fullest.set(caches.iter().map(|it| it.target.fill(it.keys, it.bytes)).fold(0.0, f64::max));
+    age.set(caches.iter().filter_map(|it| it.age_ms).min().unwrap_or(0) as f64 / 1_000.0);
+    registry.register("cache_used_ratio", "The size of the fullest cache against its target", fullest);
+    registry.register_with_unit(
+        "cache_eviction_age",
+        "The lowest age at which keys now go; 0: none has",
+        Unit::Seconds,
+        age,
+    );
+    registry.register("cache_evicted_keys", "Keys that this node has evicted", ConstCounter::new(sum(|it| it.evicted)));
+    let reads = counters("result", &[("hit", sum(|it| it.hits)), ("miss", sum(|it| it.misses))]);
+    registry.register("cache_reads", "Reads in caches that this node has coordinated", reads);
 }
 
 fn register_large_keys(registry: &mut Registry, status: &Status) {

@@ -46,6 +46,7 @@ fn status() -> Status {
         leads: false,
         moves: Default::default(),
         hold: None,
+        caches: Vec::new(),
         quotas: Vec::new(),
         large_keys: Vec::new(),
         mark: Default::default(),

@@ -17,6 +17,7 @@ use driftkv_proto::v1;
 use prost::Message;
 
 use super::{client, regions};
+use crate::caches;
 
 /// How many keys one peek may ask for.
 const PEEK_KEYS_MAX: usize = 1_000;
@@ -106,6 +107,8 @@ pub fn layout(layout: Option<&Layout>) -> v1::Layout {
         leader_since_ms: layout.leader.map_or(0, |leader| leader.since_ms),
         regions: regions::declared(&layout.regions),
         regions_gone: regions::gone(&layout.regions),
+        ring_version: Some(layout.ring_version()).filter(|it| *it < layout.version).unwrap_or(0),
+        caches: layout.caches.iter().map(caches::declared).collect(),
     }
 }
 
@@ -166,6 +169,7 @@ pub fn edit(request: v1::EditLayoutRequest, at_ms: u64) -> Result<AdminRequest, 
         lost: request.lost.into_iter().map(Incarnation).collect(),
         accepts_loss: request.accept_loss,
         move_rate: request.move_bytes_per_second,
+        caches: request.caches.into_iter().map(caches::order).collect(),
     };
     Ok(match request.dry_run {
         true => AdminRequest::Preview(order),
@@ -270,6 +274,7 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
         }),
         large_keys: status.large_keys.iter().map(large_key).collect(),
         quotas: status.quotas.iter().cloned().map(quota_usage).collect(),
+        caches: status.caches.iter().map(caches::status).collect(),
         age: status.restoring.map(|_| copy_age(status.mark, status.restore_floor)),
         hold: status.hold.map(hold),
         restored_from: status.restoring.map_or(0, |old| old.0),

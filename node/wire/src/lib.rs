@@ -7,6 +7,7 @@
 
 pub mod admin;
 pub mod answer;
+mod caches;
 pub mod client;
 pub mod health;
 pub mod inspect;
@@ -293,6 +294,7 @@ fn replicate_to_wire(m: Replicate) -> v1::Replicate {
             Purpose::Repair => 1,
             Purpose::Handoff => 2,
             Purpose::AntiEntropy => 3,
+            Purpose::Reclaim => 4,
         },
         applied: m.applied,
         from_region: if let Purpose::Merge(region) = m.purpose { region.0 } else { 0 },
@@ -312,6 +314,7 @@ fn replicate_from_wire(m: v1::Replicate) -> Result<Replicate, Malformed> {
             1 => Purpose::Repair,
             2 => Purpose::Handoff,
             3 => Purpose::AntiEntropy,
+            4 => Purpose::Reclaim,
             _ => return Err(Malformed("replicate: unknown purpose")),
         },
         applied: m.applied,

@@ -17,6 +17,7 @@ use v1::region_reply::Answer;
 use v1::relay::Kind;
 
 use super::{Malformed, key};
+use crate::caches;
 pub use admin::declaration;
 pub(super) use admin::{declared, gone, status};
 
@@ -290,6 +291,7 @@ fn greeting_to_wire(greeting: Greeting) -> v1::RegionGreeting {
         syncs: Some(syncs_to_wire(greeting.syncs)),
         predecessors: greeting.predecessors.into_iter().map(cluster_to_wire).collect(),
         reap_blockers: greeting.reap_blockers,
+        caches: greeting.caches.into_iter().map(caches::greeted_to_wire).collect(),
     }
 }
 
@@ -319,6 +321,7 @@ fn greeting_from_wire(m: v1::RegionGreeting) -> Result<Greeting, Malformed> {
         syncs: m.syncs.map(syncs_from_wire).unwrap_or_default(),
         predecessors: limited(m.predecessors)?.iter().filter_map(|id| cluster_from_wire(id)).collect(),
         reap_blockers: blockers.take(BLOCKERS_MAX).collect(),
+        caches: m.caches.into_iter().map(caches::greeted_from_wire).collect(),
     })
 }
 

@@ -39,6 +39,7 @@ fn purpose() -> impl Strategy<Value = Purpose> {
         Just(Purpose::Merge(driftkv_core::id::RegionId(7))),
         Just(Purpose::Repair),
         Just(Purpose::Handoff),
+        Just(Purpose::Reclaim),
         Just(Purpose::AntiEntropy)
     ]
 }

@@ -10,6 +10,7 @@ use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions, Propagatio
 use serde_json::json;
 
 use driftkv_proto::ADMIN_PORT;
+use driftkv_proto::v1::EditLayoutRequest;
 
 use super::error::{Error, call, call_opt};
 use super::events::NewEvent;
@@ -75,12 +76,36 @@ pub async fn apply(
         }
     }
     done.extend(order_regions(admin, names, plan).await);
+    done.extend(order_caches(admin, plan).await);
     for (claim, size) in &plan.enlarge {
         enlarge(client, names, claim, size, false).await?;
         let new_event = NewEvent::normal(Reason::GrowingVolumes, format!("Asked for {size} in {claim}."));
         done.push(new_event.to("PersistentVolumeClaim", claim));
     }
     Ok(())
+}
+
+/// Orders the first target that the nodes accept. A refusal fails no pass, and goes into the conditions.
+async fn order_caches(admin: &dyn NodeAdmin, plan: &mut Plan) -> Option<NewEvent> {
+    let Some(Step { reason, message, request: Some((ip, Request::Edit(request))) }) = plan.caches.clone() else {
+        return None;
+    };
+    let mut refusals = Vec::new();
+    for edit in &request.caches {
+        let one = EditLayoutRequest { caches: vec![edit.clone()], ..request.clone() };
+        match admin.edit_layout(&at(&ip, ADMIN_PORT), one).await {
+            Ok(reply) if reply.is_new => {
+                plan.requeue = MOVING;
+                let change = if edit.target.is_some() { "evicts above its new target" } else { "no longer evicts" };
+                return Some(NewEvent::normal(reason, format!("The bucket {} {change}.", edit.bucket)));
+            }
+            // An earlier release skips the fields that it does not know.
+            Ok(_) => refusals.push("their release cannot evict, so set a newer spec.image".to_owned()),
+            Err(error) => refusals.push(error.to_string()),
+        }
+    }
+    super::plan::caches::note_refusals(&mut plan.status, &message, &refusals);
+    None
 }
 
 /// Has the nodes change their regions. A refusal fails no pass. The condition Shared gets it, and a later pass asks again.

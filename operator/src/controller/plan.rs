@@ -18,12 +18,13 @@
 //!    old volumes.
 //!
 //! The layout also changes if a pod moves to another zone (`zones`), or all nodes have new addresses (`moved`).
-//! `regions` tells it of other regions, and gives them up.
+//! `regions` tells it of other regions, and gives them up. `caches` tells it which buckets evict.
 
 mod absentee;
 pub mod authorship;
 mod available;
 pub mod backup;
+pub mod caches;
 pub mod chaos;
 mod conditions;
 mod degraded;
@@ -104,6 +105,8 @@ pub struct Plan {
     pub members: Option<Step>,
     /// The change of regions that is under way.
     pub regions: Option<Step>,
+    /// The same for the targets of caches.
+    pub caches: Option<Step>,
     /// The claims that should ask for more, each with the size.
     pub enlarge: Vec<(String, String)>,
     /// The next step towards volumes of another StorageClass.
@@ -262,7 +265,9 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
     let step = step.filter(|_| members.is_some() || is_at_rest);
     let regions = regions::next(inputs, &formation, &rollout);
     let shared = regions::condition(inputs, regions.as_ref());
-    let status = status::status(inputs, &drift, &formation, &rollout, step.as_ref(), shared);
+    let caches = caches::next(inputs, &formation);
+    let shown = step.as_ref().or(caches.as_ref().filter(|_| is_at_rest));
+    let status = status::status(inputs, &drift, &formation, &rollout, shown, shared);
     let requeue = match (&drift.obstacle, &formation) {
         _ if inputs.is_paused() => SETTLED,
         (Some((Reason::NameTaken | Reason::OtherVolumes, _)), _) | (_, Formation::Refused(..)) => REFUSED,
@@ -280,6 +285,11 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
     plan.requeue = regions::requeue(&plan.status).map_or(requeue, |again| again.min(requeue));
     // The layout takes one change at a time.
     plan.regions = regions.filter(|_| rezone.is_none());
+    if let Some(step) = &caches {
+        caches::mention(&mut plan.status, step);
+        plan.requeue = plan.requeue.min(REFUSED);
+    }
+    plan.caches = caches.filter(|_| rezone.is_none());
     (plan.apply, plan.patch, plan.rezone) = (drift.apply, drift.patch, rezone);
     // Order: a pod that starts before its ServiceAccount and ConfigMap exist fails, and Kubernetes
     // retries it ever more rarely.
@@ -322,6 +332,7 @@ impl Plan {
             hand_over: None,
             members: None,
             regions: None,
+            caches: None,
             enlarge: Vec::new(),
             migrate: None,
             rezone: None,

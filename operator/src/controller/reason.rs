@@ -159,6 +159,8 @@ reasons! {
     Revoked,
     /// The nodes are told of regions, or backlogs drain before one is given up.
     ChangingRegions,
+/// The nodes are told the targets of caches, or have refused one.
+ChangingCaches,
     /// The Secret that another region has given to this one is missing or incomplete.
     RegionSecretUnusable,
     /// Another region answers, but nothing is exchanged with it. The message says why.

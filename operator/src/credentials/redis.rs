@@ -79,6 +79,7 @@ mod tests {
             bucket: bucket.into(),
             allow: vec![],
             default_for: vec![],
+            default_expiry: None,
         };
         let databases = [(5, "limits"), (0, "sessions")].map(database);
         let url = credentials.redis_url(user, host, RedisEndpoint { port: 6379, databases: &databases }, &[])?;

@@ -15,8 +15,8 @@ use super::patterns::{
 use super::{Metadata, NAME_BYTES_MAX};
 use crate::amount::billionths;
 use crate::spec::{
-    BackupsSpec, BucketSpec, Conflicts, DatabaseSpec, Effect, KVClusterSpec, Matching, MaxBytes, Mode, NEVER, PodsSpec,
-    Resources, SecuritySpec, Toleration, TracingSpec, UserSpec, advice_for_few_nodes, quota,
+    BackupsSpec, BucketSpec, Conflicts, DatabaseSpec, Effect, EvictAbove, KVClusterSpec, Matching, MaxBytes, Mode,
+    NEVER, PodsSpec, Resources, SecuritySpec, Toleration, TracingSpec, UserSpec, advice_for_few_nodes, quota,
 };
 
 mod regions;
@@ -139,6 +139,18 @@ impl Problems {
             let allowed = format!("never, or {}", allowed_duration(bucket.default_ttl.as_deref()));
             self.text(&field("defaultTtl"), bucket.default_ttl.as_deref(), 24, is_ttl, &allowed);
             self.quota(field, bucket.max_keys, bucket.max_bytes.as_ref());
+            if let Some(EvictAbove { keys, bytes, .. }) = &bucket.evict_above {
+                let name = field("evictAbove");
+                self.quota(
+                    |limit| format!("{name}.{}", limit.trim_start_matches("max").to_lowercase()),
+                    *keys,
+                    bytes.as_ref(),
+                );
+                self.check(keys.is_some() || bytes.is_some(), || {
+                    format!("{name} has no limit; give it keys, bytes or both")
+                });
+                self.check(spec.mode != Mode::Leader, || format!("{name} needs a cluster without a leader"));
+            }
             self.check(spec.mode != Mode::Leader || bucket.conflicts != Some(Conflicts::Siblings), || {
                 format!("{} is Siblings; with a leader there are none, so leave the field out", field("conflicts"))
             });
@@ -158,6 +170,9 @@ impl Problems {
             let bucket = Some(database.bucket.as_str()).filter(|bucket| !bucket.is_empty());
             self.text(&format!("spec.redis.databases[{index}].bucket"), bucket, 128, is_bucket, BUCKET_ALLOWED);
             self.count(&format!("spec.redis.databases[{index}].allow"), database.allow.len(), TEXTS_MAX);
+            let (field, expiry) =
+                (format!("spec.redis.databases[{index}].defaultExpiry"), database.default_expiry.as_deref());
+            self.text(&field, expiry, 24, is_duration, allowed_duration(expiry));
         }
         let checked = Databases::new(databases.iter().map(DatabaseSpec::for_rules).collect(), &spec.into());
         self.0.extend(checked.err().into_iter().flatten().map(|error| format!("spec.{error}")));

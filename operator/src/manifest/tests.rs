@@ -381,6 +381,7 @@ fn each_broken_rule_of_a_bucket_names_its_place_in_the_list() {
     let error = refused_spec("  buckets: [{name: a, defaultTtl: 60}]\n");
     assert!(error.contains("60 needs a unit, as in 60s"), "{error}");
     parse_manifest(include_str!("../../../examples/buckets.yaml"), "buckets.yaml").unwrap();
+    parse_manifest(include_str!("../../../examples/cache.yaml"), "cache.yaml").unwrap();
 }
 
 #[test]

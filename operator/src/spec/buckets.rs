@@ -3,11 +3,12 @@
 //! The rules that compare a bucket with its cluster stand at `KVClusterSpec`.
 
 use driftkv_config::buckets::{self, Bucket};
+use driftkv_proto::v1::{CacheEdit, CacheTarget, Layout};
 #[cfg(feature = "crd")]
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::MaxBytes;
+use super::{KVClusterSpec, MaxBytes};
 
 /// The `defaultTtl` of a bucket whose values do not expire.
 pub const NEVER: &str = "never";
@@ -60,6 +61,32 @@ pub struct BucketSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "crd", schemars(schema_with = "super::regions::sharers"))]
     pub regions: Vec<String>,
+    /// Makes it a cache. Above this size, the Redis keys that were created first are deleted, also those without an expiry.
+    /// A change replaces no pod. Its first use ends the way back to release 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        x_kube(validation = Rule::new("has(self.keys) || has(self.bytes)").message("evictAbove needs keys, bytes or both"))
+    )]
+    pub evict_above: Option<EvictAbove>,
+}
+
+/// The target of a cache. Each key counts once, however many copies it has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[cfg_attr(feature = "crd", derive(KubeSchema))]
+pub struct EvictAbove {
+    /// How many keys it keeps. Deleted and expired ones count until they are reaped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 1_000_000_000_000_000u64)))]
+    pub keys: Option<u64>,
+    /// The same for the size of their records, such as 500Mi or 10G.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(schema_with = "super::quota::schema"))]
+    pub bytes: Option<MaxBytes>,
+    /// Allows eviction to begin although the bucket holds keys. It counts only for the first target of a bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub include_existing: Option<bool>,
 }
 
 /// What becomes of concurrent puts to one key.
@@ -71,6 +98,29 @@ pub struct BucketSpec {
 pub enum Conflicts {
     Siblings,
     LastWriteWins,
+}
+
+impl KVClusterSpec {
+    /// What gives `layout` the caches of this spec. Those that stop come first.
+    ///
+    /// `is_first`: whether the cluster was created with this spec. Its clients may then have been faster than the order.
+    pub fn cache_edits(&self, layout: &Layout, is_first: bool) -> Vec<CacheEdit> {
+        let wanted = || self.buckets.iter().filter_map(|bucket| Some((&bucket.name, bucket.evict_above.as_ref()?)));
+        let unwanted = layout.caches.iter().filter(|cache| wanted().all(|(name, _)| *name != cache.bucket));
+        let stops = unwanted.map(|cache| CacheEdit { bucket: cache.bucket.clone(), ..CacheEdit::default() });
+        let targets = wanted().map(|(name, EvictAbove { keys, bytes, include_existing })| CacheEdit {
+            bucket: name.clone(),
+            target: Some(CacheTarget {
+                keys: keys.unwrap_or(0),
+                bytes: bytes.as_ref().and_then(MaxBytes::bytes).unwrap_or(0),
+            }),
+            // The consent holds once, so that an old manifest cannot start eviction again.
+            include_existing: (is_first || *include_existing == Some(true))
+                && layout.caches.iter().all(|it| it.bucket != *name),
+        });
+        let held = |bucket: &str| layout.caches.iter().find(|cache| cache.bucket == bucket)?.target;
+        stops.chain(targets).filter(|edit| edit.target != held(&edit.bucket)).collect()
+    }
 }
 
 impl BucketSpec {

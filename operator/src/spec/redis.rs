@@ -59,6 +59,16 @@ pub struct DatabaseSpec {
     /// The users whose `redis-url` names this database, although they may use others too. It gives them no rights.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub default_for: Vec<String>,
+    /// How long a new key lives if its command gives it no expiry, such as 90s, 1h30m or 7d. It needs release 0.5.0.
+    /// Keep rate limits in another database, because some set their window only on a key without an expiry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(min = 1, max = 24)),
+        x_kube(validation = expiry_rule(super::DURATION)),
+        x_kube(validation = expiry_rule("[1-9]"))
+    )]
+    pub default_expiry: Option<String>,
 }
 
 /// A kind of command that cannot always be exact.
@@ -79,11 +89,17 @@ impl DatabaseSpec {
         self.for_rules().allow.into_iter().map(redis::Allowance::name).collect()
     }
 
-    /// The database for the rules that nodes have too.
+    /// The database for the rules that nodes have too. The CRD has stricter ones for its expiry.
     pub(crate) fn for_rules(&self) -> Database {
         let allow: BTreeSet<redis::Allowance> = self.allow.iter().copied().map(Into::into).collect();
-        Database { number: self.number, bucket: self.bucket.clone(), allow }
+        Database { number: self.number, bucket: self.bucket.clone(), allow, default_expiry_ms: None }
     }
+}
+
+#[cfg(feature = "crd")]
+fn expiry_rule(pattern: &str) -> kube::core::Rule {
+    kube::core::Rule::new(format!("self.matches('{pattern}')"))
+        .message("the defaultExpiry of a database must be a duration of at least 1s, such as 90s, 1h30m or 7d")
 }
 
 impl From<Allowance> for redis::Allowance {

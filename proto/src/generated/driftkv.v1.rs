@@ -1820,6 +1820,24 @@ pub struct RegionGreeting {
     /// some members that keep it from reaping
     #[prost(string, repeated, tag = "15")]
     pub reap_blockers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// those of its buckets that evict, or once did
+    #[prost(message, repeated, tag = "16")]
+    pub caches: ::prost::alloc::vec::Vec<GreetedCache>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GreetedCache {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub target_keys: u64,
+    #[prost(uint64, tag = "3")]
+    pub target_bytes: u64,
+    /// the version of its layout that has set the target
+    #[prost(uint64, tag = "4")]
+    pub declared_in: u64,
+    /// a time as states have it
+    #[prost(fixed64, tag = "5")]
+    pub horizon: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GreetedBucket {
@@ -2350,6 +2368,12 @@ pub struct Layout {
     /// those that were given up, without their addresses
     #[prost(message, repeated, tag = "21")]
     pub regions_gone: ::prost::alloc::vec::Vec<Region>,
+    /// the buckets that evict, or once did
+    #[prost(message, repeated, tag = "22")]
+    pub caches: ::prost::alloc::vec::Vec<Cache>,
+    /// the last version that did more than evict; 0: that is `version`
+    #[prost(uint64, tag = "23")]
+    pub ring_version: u64,
 }
 /// One copy of a partition on its way. `owners` names `from` until `to` has copied it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2439,6 +2463,64 @@ pub struct EditLayoutRequest {
     /// The cluster ids of regions to give up for good. They are given up before the declaration is applied.
     #[prost(bytes = "bytes", repeated, tag = "9")]
     pub regions_gone: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// the buckets whose targets change
+    #[prost(message, repeated, tag = "10")]
+    pub caches: ::prost::alloc::vec::Vec<CacheEdit>,
+}
+/// The size above which a bucket evicts. Each key counts once, however many copies it has. 0 is no limit.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CacheTarget {
+    #[prost(uint64, tag = "1")]
+    pub keys: u64,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Cache {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    /// missing: it has stopped evicting
+    #[prost(message, optional, tag = "2")]
+    pub target: ::core::option::Option<CacheTarget>,
+    /// the keys that were created earlier are gone; since 1970
+    #[prost(uint64, tag = "3")]
+    pub horizon_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CacheEdit {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    /// missing: it stops evicting
+    #[prost(message, optional, tag = "2")]
+    pub target: ::core::option::Option<CacheTarget>,
+    /// it may begin to evict although it holds keys
+    #[prost(bool, tag = "3")]
+    pub include_existing: bool,
+}
+/// Sizes are estimates for the whole cluster. Counts are those of this node, since its process started.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CacheStatus {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub target: ::core::option::Option<CacheTarget>,
+    /// with the deleted and expired ones that are not reaped yet
+    #[prost(uint64, tag = "3")]
+    pub keys: u64,
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+    #[prost(uint64, tag = "5")]
+    pub evicted: u64,
+    #[prost(uint64, tag = "6")]
+    pub hits: u64,
+    #[prost(uint64, tag = "7")]
+    pub misses: u64,
+    /// how old the oldest keys can be; missing before the first eviction
+    #[prost(uint64, optional, tag = "8")]
+    pub age_ms: ::core::option::Option<u64>,
+    /// why it may grow beyond its target
+    #[prost(string, tag = "9")]
+    pub problem: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RegionDeclaration {
@@ -2751,6 +2833,9 @@ pub struct StatusReply {
     pub region: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "43")]
     pub regions: ::prost::alloc::vec::Vec<RegionStatus>,
+    /// the buckets that evict
+    #[prost(message, repeated, tag = "54")]
+    pub caches: ::prost::alloc::vec::Vec<CacheStatus>,
 }
 /// What one node knows of the releases and clocks of the members.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6090,7 +6175,7 @@ pub struct Replicate {
     pub hint_for: u64,
     #[prost(uint32, tag = "6")]
     pub remaining_ms: u32,
-    /// 0 put, 1 read repair, 2 handoff, 3 anti-entropy
+    /// 0 put, 1 read repair, 2 handoff, 3 anti-entropy, 4 reclaiming
     #[prost(uint32, tag = "7")]
     pub purpose: u32,
     /// Puts that the state has covered, in core's own versioned encoding. Empty: none.

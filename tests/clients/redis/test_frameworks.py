@@ -2,13 +2,17 @@
 
 import json
 import os
+import signal
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from pathlib import Path
 
 import pytest
+from commands import command_of
 from harness import PATIENCE_SECONDS, run
 from proxy import Store
+from redis import Redis
+from stores import ALL_ALLOWANCES, node_pid, nodes
 from visits import THREADS, log_in_and_out, serving, ttls, visit
 
 HERE = Path(__file__).parent
@@ -80,3 +84,31 @@ def test_the_threads_of_rails_share_one_cache(store: Store) -> None:
         "expiring": {"hits": True, "page": True},
         "cleared": {},
     }
+
+
+def test_rails_fills_its_cache_ten_times_beside_sessions_while_a_node_is_away(
+    tmp_path: Path,
+) -> None:
+    target, allow = 2_000, {0: ALL_ALLOWANCES, 1: ["Conditions"]}
+    buckets = [{"name": "db0", "evictAbove": {"keys": target}}]
+    with nodes(tmp_path, allow, buckets=buckets) as ports:
+        first, second, third = (f"redis://127.0.0.1:{port}" for port in ports)
+        django = command_of("Django's sessions", f"{second}/1", tmp_path)
+        rails = ["ruby", HERE / "apps/rails_fill.rb", first, str(10 * target)]
+        Redis.from_url(third).set("deleted", "old")
+        absent = node_pid(ports[2])
+        os.kill(absent, signal.SIGSTOP)
+        try:
+            with serving(django, "Listening at", tmp_path) as site, ThreadPoolExecutor(1) as pool:
+                cookie = visit(site[0], "/login/ada").cookie
+                assert Redis.from_url(first).delete("deleted") == 1
+                filling = pool.submit(run, rails, HERE)
+                while not filling.done():
+                    log_in_and_out(site)
+                assert json.loads(filling.result()) == []
+                assert visit(site[1], "/whoami", cookie).text == "ada"
+        finally:
+            os.kill(absent, signal.SIGCONT)
+        returned = Redis.from_url(third, socket_timeout=PATIENCE_SECONDS)
+        assert returned.exists("deleted", "page-0") == 0
+        assert target / 2 < returned.dbsize() < 3 * target

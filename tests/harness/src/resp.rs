@@ -31,6 +31,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Connection(resp::Connection::over(stream))
     }
 
+    /// Sends these commands at once, each with its words apart by spaces, and returns their replies.
+    pub async fn pipeline(&mut self, commands: impl Iterator<Item = String>) -> Vec<Reply> {
+        let commands: Vec<String> = commands.collect();
+        let words: Vec<Vec<&str>> = commands.iter().map(|command| command.split(' ').collect()).collect();
+        let replies =
+            tokio::time::timeout(SOON, self.0.pipeline(&Vec::from_iter(words.iter().map(Vec::as_slice)))).await;
+        replies.expect("the replies come in time").expect("the connection stays open")
+    }
+
     /// Sends one command, and returns its reply.
     pub async fn call(&mut self, words: &[&str]) -> Reply {
         self.try_call(words).await.unwrap_or_else(|error| panic!("{words:?}: {error}"))

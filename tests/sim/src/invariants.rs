@@ -74,6 +74,8 @@ pub struct Judge {
     only: Option<Invariant>,
     /// Whether the rules for puts with contexts apply. Under a leader and with maps, clients may expect other things.
     judges_puts: bool,
+    /// Whether a state may lose a value only by a write or by reaping.
+    judges_states: bool,
     /// The oracle for maps and for last write wins, if the run has them and no leader.
     pub values: Option<Values>,
     /// The same for Redis keys.
@@ -104,6 +106,7 @@ impl Judge {
     pub fn new(layout: Layout, config: ClusterConfig, only: Option<Invariant>) -> Judge {
         Judge {
             judges_puts: layout.leader.is_none(),
+            judges_states: true,
             values: None,
             redis: None,
             has_moves: false,
@@ -140,6 +143,9 @@ impl Judge {
             {
                 false
             }
+            Invariant::StatesOnlyGrow | Invariant::NothingIsRevived | Invariant::ReapingKeepsTheRules => {
+                self.judges_states
+            }
             Invariant::HonestQuorums => !self.has_moves,
             Invariant::PromisesAreKept => !self.is_reaping,
             _ => true,
@@ -156,6 +162,11 @@ impl Judge {
     /// The run has maps, and reaps them after so many milliseconds.
     pub fn watch_values(&mut self, reap_after_ms: u64) {
         (self.values, self.judges_puts) = (Some(Values::new(reap_after_ms)), false);
+    }
+
+    /// The run evicts or reclaims.
+    pub fn ignore_states(&mut self) {
+        (self.judges_states, self.judges_puts) = (false, false);
     }
 
     /// The run has Redis keys.

@@ -36,6 +36,7 @@ mod maps;
 mod operators;
 mod redis;
 mod regions;
+mod room;
 pub mod scenes;
 mod sequel;
 mod shape;
@@ -80,6 +81,8 @@ pub enum Mode {
     Regions,
     /// With one node that stays sick, and whose jobs others must take over.
     Sickness,
+    /// With regions whose buckets evict, or whose expired values fill a quota.
+    Room,
 }
 
 impl Mode {
@@ -107,6 +110,7 @@ impl Mode {
             Mode::Redis => "redis",
             Mode::Regions => "regions",
             Mode::Sickness => "sickness",
+            Mode::Room => "room",
         }
     }
 }
@@ -157,6 +161,8 @@ pub struct Counts {
     pub damage: [usize; 6],
     /// Watches that have reported a change, and that have reported none.
     pub watches: [usize; 2],
+    /// Replies that were judged, those that had to be exact, and records that were evicted and reclaimed.
+    pub room: [usize; 4],
     /// How long the jobs of sick nodes have waited.
     pub takeovers: Takeovers,
 }
@@ -174,6 +180,7 @@ impl Counts {
         self.restored += other.restored;
         self.values.add(other.values);
         self.redis.add(other.redis);
+        self.room.iter_mut().zip(other.room).for_each(|(sum, more)| *sum += more);
         self.damage.iter_mut().zip(other.damage).for_each(|(sum, more)| *sum += more);
         self.watches.iter_mut().zip(other.watches).for_each(|(sum, more)| *sum += more);
         self.reaped.iter_mut().zip(other.reaped).for_each(|(sum, more)| *sum += more);
@@ -223,6 +230,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
         Mode::Redis => return redis::run(seed, options),
         Mode::Regions => return regions::run(seed, options),
         Mode::Sickness => return sickness::run(seed, options),
+        Mode::Room => return room::run(seed, options),
     };
     let shape = if shape.hides_rollback { shape } else { shape.with_hardships(seed) };
     if shape.is_leader_mode {

@@ -92,6 +92,8 @@ pub struct Tuning {
     pub is_scripted: bool,
     /// Whether nodes wait as long as real ones. Otherwise their timers are shortened, so that more happens in a run.
     pub has_default_timers: bool,
+    /// Whether nodes evict and reclaim. Values then go without a write, so `run/room` takes the place of the oracles.
+    pub makes_room: bool,
 }
 
 /// An event that will happen at a certain time.
@@ -287,10 +289,11 @@ impl World {
             (settings.reap_after_ms, settings.pending_keys_max) = (regions.reap_after_ms, regions.pending_keys_max);
             settings.full_sync_interval_ms = regions.full_sync_interval_ms;
         }
+        (settings.reclaims, settings.horizon_interval_ms) = (self.tuning.makes_room, 3_000);
         if self.tuning.has_default_timers {
             let Settings { seed, buckets, serves_redis, default_ttl_ms, reap_after_ms, dead_writers_max, .. } =
                 settings;
-            let usual = Settings::new(incarnation(node), config);
+            let usual = Settings { reclaims: false, ..Settings::new(incarnation(node), config) };
             return Settings { seed, buckets, serves_redis, default_ttl_ms, reap_after_ms, dead_writers_max, ..usual };
         }
         settings

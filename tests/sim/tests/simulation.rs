@@ -78,6 +78,11 @@ fn regions_keep_their_promises() {
 }
 
 #[test]
+fn eviction_and_reclaiming_revive_nothing() {
+    hold(200, &[mode(Mode::Room)], |all| all.room.iter().all(|count| *count > 100) && all.restored > 10);
+}
+
+#[test]
 fn the_jobs_of_a_sick_node_are_taken_over_in_time() {
     hold(200, &[mode(Mode::Sickness)], |all| all.takeovers.is_complete());
 }

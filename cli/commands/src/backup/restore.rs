@@ -2,6 +2,7 @@
 //! Invariant: only the nodes that were named are asked. The addresses in the copied layout belong to the
 //! original cluster, which may still run.
 
+use driftkv_admin::caches::ring_version;
 use driftkv_admin::settle::{self, Candidate, SERVING_MAX};
 use driftkv_admin::view::has;
 use driftkv_admin::{self as admin, NodeState};
@@ -57,7 +58,7 @@ pub async fn restore<N: Candidate>(
         let request = RestoreRequest { members: members(nodes, statuses, &layout)?, accept_loss };
         admin::ask(&at[0], |mut client| async move { client.restore(request).await }).await?;
         layout = admin::layout(&at).await?;
-    } else if layout.version < VERSION_LEAP {
+    } else if ring_version(&layout) < VERSION_LEAP {
         let id = hex(&layout.cluster_id);
         return Err(
             Failure::usage(format!("no node waits for a restore, and cluster {id} was never restored")).hint(START)

@@ -3,7 +3,7 @@
 
 use driftkv_admin::view::{View, has};
 use driftkv_admin::{self as admin, AdminEndpoint};
-use driftkv_proto::v1::{GetLayoutsRequest, Layout, Member};
+use driftkv_proto::v1::{Cache, GetLayoutsRequest, Layout, Member};
 
 use super::preview::copies;
 use super::progress::is_settled;
@@ -60,7 +60,7 @@ pub fn text(layouts: &[Layout]) -> String {
         // Only a bootstrap and a restore have no time.
         let changes = if after.proposed_at_ms == 0 {
             [vec![format!("restored with {}", members(after))], region::history::changes(before, after)].concat()
-        } else if skipped > 0 && is_settled(before) {
+        } else if skipped > 0 && is_settled(before) && before.caches.is_empty() {
             vec![format!("{} before this one are forgotten", count(skipped, "version"))]
         } else {
             for (version, name) in departures(before, after) {
@@ -92,6 +92,9 @@ fn changes(before: &Layout, after: &Layout) -> Vec<String> {
     let is_lost = |member: &Member| after.former.iter().any(|old| old.incarnation == member.incarnation && old.is_lost);
     let lost = before.members.iter().filter(|then| is_lost(then) && named(after, &then.name).is_none());
     let mut changed: Vec<String> = lost.map(|then| format!("{}: removed as lost", then.name)).collect();
+    let is_new =
+        |now: &&Cache| !before.caches.iter().any(|then| (&then.bucket, then.target) == (&now.bucket, now.target));
+    changed.extend(after.caches.iter().filter(is_new).map(|now| crate::cache::describe(&now.bucket, now.target)));
     for now in &after.members {
         let [old, new] = [before, after].map(|layout| duty(layout, now.incarnation));
         changed.extend((old != new).then(|| format!("{}: duty {old} -> {new}", now.name)));

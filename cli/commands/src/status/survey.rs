@@ -19,6 +19,15 @@ pub fn remarks(known: &[&StatusReply]) -> Vec<String> {
     refused.chain(clocks::skews(known).iter().map(clock_line)).collect()
 }
 
+/// Says whether the last release could take over again. A cluster that has never restarted has not come from it.
+pub fn way_back(known: &[&StatusReply]) -> Option<String> {
+    match known.iter().flat_map(|status| &status.survey).map(|survey| survey.level_needed).max()? {
+        0 => known.iter().all(|status| status.boot > 1).then_some("release 0.4.0 can still open this data"),
+        _ => Some("release 0.4.0 can no longer open this data"),
+    }
+    .map(str::to_owned)
+}
+
 /// The line for one clock.
 pub fn clock_line(skew: &Skew<'_>) -> String {
     format!("the clock of {}, so keys expire at the wrong time: run NTP on all machines", skew.describe(duration))

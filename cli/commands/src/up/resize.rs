@@ -7,6 +7,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use driftkv_admin::caches::ring_version;
 use driftkv_admin::membership::Changes;
 use driftkv_admin::settle::{self, Candidate};
 use driftkv_admin::view::View;
@@ -80,7 +81,7 @@ async fn turn(plan: &Plan) -> Result<Option<String>, Failure> {
     }
     let joiners: Vec<u64> = view.members().map(|(_, status)| status.incarnation).collect();
     let leavers: Vec<u64> = view.layout.former.iter().map(|former| former.incarnation).collect();
-    let witnesses = view.members().filter(|(_, status)| status.layout_version >= view.layout.version).count();
+    let witnesses = view.members().filter(|(_, status)| status.layout_version >= ring_version(&view.layout)).count();
     let is_known = plan.surplus().is_empty() || witnesses * 2 > plan.wanted().len();
     let unknown = || (!is_known).then(|| "waiting: most members must have the newest layout".to_owned());
     Ok(progress::open(&view, &joiners, &leavers).or_else(unknown))

@@ -7,7 +7,7 @@ import { call } from "../base/server.js";
 import { change, isLive } from "../base/state.js";
 import { detailTabs } from "./tabs.js";
 
-/** @import { BucketSizes, Problem, Size } from "../api.js" */
+/** @import { BucketSizes, CacheFigures, Problem, Size } from "../api.js" */
 
 const INTERVAL_MS = 30_000;
 
@@ -55,8 +55,24 @@ function figures(shown) {
     reasons.length > 0 && notice("warning", h("p", {}, `This is an estimate: ${reasons.join("; ")}.`)),
     rows.length > 0 &&
       h("table.nodes.buckets", { "aria-label": "Buckets" }, h("thead", {}, h("tr", {}, heads)), h("tbody", {}, rows)),
+    ...shown.caches.map(cache),
     command(shown.command),
   ];
+}
+
+/** @param {CacheFigures} shown */
+function cache({ name, used, target, evicted, hits, misses, age: ageMs, problem }) {
+  const keys = target.keys > 0 && `${number(used.keys)} of ${count(target.keys, "key")}`;
+  const bytes = target.bytes > 0 && `${size(used.bytes)} of ${size(target.bytes)}`;
+  const sentences = [
+    ` is a cache, with ${[keys, bytes].filter(Boolean).join(" and ")}.`,
+    ageMs === null ? "It has evicted nothing." : `It has evicted ${count(evicted, "key")}.`,
+    ageMs !== null && `Keys now go after ${age(ageMs)}.`,
+    hits + misses > 0 && `${number(hits)} of ${count(hits + misses, "read")} have hit.`,
+    problem && `But ${problem}.`,
+  ];
+  const text = h("p.note", {}, data(name), sentences.filter(Boolean).join(" "));
+  return problem ? notice("warning", text) : text;
 }
 
 /**

@@ -58,6 +58,24 @@ pub struct BucketSizes {
     pub total: Size,
     /// Why the figures are an estimate. Empty: they are none.
     pub reasons: Vec<String>,
+    pub caches: Vec<CacheFigures>,
+}
+
+/// A bucket that evicts. Its counts begin with the starts of the nodes.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct CacheFigures {
+    pub name: String,
+    pub used: Size,
+    /// 0 is no limit.
+    pub target: Size,
+    pub evicted: u64,
+    pub hits: u64,
+    pub misses: u64,
+    /// After how many milliseconds keys now go, once some have.
+    pub age: Option<u64>,
+    /// Why it may grow beyond its target; usually empty.
+    pub problem: String,
 }
 
 /// One attempt through one node. To resolve siblings, put a value with the context of the get that showed them.

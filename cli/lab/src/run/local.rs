@@ -349,8 +349,13 @@ impl Own {
         plan.delay_regions(delay);
         plan.cluster_file().write(&data)?;
         let mut group = Group::start(&plan, program);
+        let formed = async {
+            settle::settle(&plan.nodes, plan.fixed()).await?;
+            driftkv_commands::up::caches::order(&plan, |_| {}).await;
+            Ok::<_, Failure>(())
+        };
         let settled = tokio::select! {
-            settled = settle::settle(&plan.nodes, plan.fixed()) => settled.map(drop).map_err(Failure::from),
+            settled = formed => settled,
             (_, failure) = group.next_death(&plan, |_| true) => Err(failure),
         };
         let (stop, stopped) = oneshot::channel();

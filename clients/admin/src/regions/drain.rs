@@ -13,6 +13,7 @@ use driftkv_proto::v1::{Layout, RegionProgress, StatusReply, SyncReasons};
 
 use super::summary::{FIRST_ANSWER_MS, State, reports, summary, view_of};
 use super::{buckets_with, named, refill};
+use crate::caches::ring_version;
 
 /// For how long a region may be silent in the middle of its drain.
 const SILENCE_MAX: Duration = Duration::from_secs(600);
@@ -141,8 +142,9 @@ impl Arrival {
     }
 
     fn look_at_ours(&mut self, layout: &Layout, members: &[&StatusReply]) -> Result<(), Obstacle> {
-        if layout.version != self.layout_version {
-            *self = Arrival { layout_version: layout.version, heard_at: self.heard_at, ..Arrival::new(&self.region) };
+        if ring_version(layout) != self.layout_version {
+            *self =
+                Arrival { layout_version: ring_version(layout), heard_at: self.heard_at, ..Arrival::new(&self.region) };
         }
         let backlogs = backlogs(layout, members, &self.region)?;
         let reasons = refill::reasons(members, &self.region);
@@ -258,7 +260,8 @@ fn backlogs<'a>(layout: &Layout, members: &[&'a StatusReply], name: &str) -> Res
         return Err(Obstacle::Moving);
     }
     let backlog_of = |incarnation: u64| {
-        let member = *members.iter().find(|it| it.incarnation == incarnation && it.layout_version >= layout.version)?;
+        let member =
+            *members.iter().find(|it| it.incarnation == incarnation && it.layout_version >= ring_version(layout))?;
         Some((member, view_of(member, name)?.sending.as_ref()?))
     };
     let silent = |node: &String| Obstacle::MemberSilent { node: node.clone() };

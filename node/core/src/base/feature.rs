@@ -45,6 +45,10 @@ pub enum Feature {
     FloatCounts,
     /// `MEMORY USAGE` as a step of a transaction that writes.
     MemoryUsage,
+    /// Buckets that evict, and the layouts that declare them.
+    Eviction,
+    /// Covering expired values while reaping is blocked.
+    Reclaiming,
 }
 
 impl Feature {
@@ -63,6 +67,7 @@ impl Feature {
             | Feature::ClockTicks => 5,
             Feature::Surveys | Feature::Refills => 6,
             Feature::JointExpiry | Feature::FloatCounts | Feature::MemoryUsage => 6,
+            Feature::Eviction | Feature::Reclaiming => 6,
         }
     }
 }

@@ -337,6 +337,22 @@ pub enum Bug {
     NoWakeForHeartbeats, // `next_wake` omits the heartbeats under a leader.
     NoWakeForWatches, // `next_wake` omits the reads of watches.
     HaltedNodeSpins, // `next_wake` names timers that a halted node no longer runs.
+    EvictsAnyRecord, // A sweep also drops records that are not behind the horizon.
+    ReadsIgnoreHorizon, // A generation that was born before the horizon still shows.
+    EvictsByTimeOfField, // Each field goes by its own time, and not with its generation.
+    RowsNotRenewed, // Nodes with different horizons answer each other.
+    ReceiptIgnoresState, // A receipt has the time of its writer's clock, and not the births that it covers.
+    BirthIgnoresHorizon, // A new generation can be born before the horizon.
+    RemovesHaveNoTime, // The receipt of a remove counts as older than any horizon.
+    RegionsKeepOwnHorizon, // A region does not take the horizon of another.
+    BirthByOwnClock, // A node dates cached keys by its own clock, although the others disagree.
+    OwnTargetDecides, // A region evicts from a shared bucket whatever the other regions have declared.
+    CacheLinkedToStore, // A bucket that has evicted is linked to a region in which it has no target.
+    EvictedHintsStay, // A sweep leaves the hints alone.
+    ReclaimsByOneClock, // Expired values are covered by the clock of one owner.
+    ReclaimsWithoutRead, // An owner covers what has expired in its own record.
+    ReclaimsWithoutNeed, // Expired values are covered although there is room.
+    LevelNotRecorded, // A state that 0.4.0 would destroy is stored under a layout that it can read.
 }
 
 #[cfg(feature = "planted")]

@@ -69,6 +69,10 @@ pub struct Settings {
     pub dead_writers_max: usize,
     /// How many keys to reap a node keeps in memory. It finds the others on its disk later.
     pub reap_keys_max: usize,
+    /// The time between two horizons of a cache, unless it is far above its target.
+    pub horizon_interval_ms: u64,
+    /// Whether expired values are reclaimed when room is short. Only the simulator turns that off.
+    pub reclaims: bool,
     /// How often a node greets other regions, and asks what has become of its pending keys. The timeouts between regions
     /// are multiples of it.
     pub region_interval_ms: u64,
@@ -120,6 +124,8 @@ impl Settings {
             reap_interval_ms: 100,
             dead_writers_max: 32,
             reap_keys_max: 1 << 19,
+            horizon_interval_ms: 60_000,
+            reclaims: true,
             region_interval_ms: 1_000,
             pending_keys_max: 1 << 20,
             full_sync_interval_ms: 7 * 86_400_000,

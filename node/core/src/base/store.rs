@@ -108,7 +108,8 @@ pub trait Store {
     fn damaged_key(&self, id: RecordId) -> Result<Option<Bytes>, StoreError>;
     /// The name that a record under this storage key has or would have.
     fn id_of(&self, key: &[u8]) -> RecordId;
-    /// A hash of a bucket as [`crate::id::Key::bucket`] has it. Several buckets may share one.
+    /// A hash of a bucket as [`crate::id::Key::bucket`] has it. Several buckets may share one, and on a real disk
+    /// all kinds of data in a bucket do.
     fn label(&self, bucket: &[u8]) -> u32;
     /// The entry of `id`, if there is such a record.
     fn entry(&self, id: RecordId) -> Option<Entry>;

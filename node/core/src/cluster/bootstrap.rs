@@ -102,12 +102,14 @@ impl Node {
             let first = || Membership::new(identity, self.shared.settings.seed, SwimConfig::default());
             self.shared.peers.membership.get_or_insert_with(first).start(now, &others);
         }
-        self.shared.outbox.rows = rows;
+        (self.shared.outbox.rows, self.shared.ring_version) = (rows, layout.ring_version());
         // A copy of a disk must not call the cluster that it was taken from.
         if self.shared.settings.restored_from.iter().all(|old| layout.member(*old).is_none()) {
             self.shared.outbox.push(Release::AfterSync, Effect::Connect(layout.clone()));
         }
         let (leader, before) = (self.shared.leader(), self.shared.layout.replace(layout));
+        self.shared.follow_caches();
+        self.quotas.add_caches(self.shared.caches.keys());
         self.lead.begin_term(&mut self.shared, &mut self.minting, &mut self.forwards, leader);
         before
     }

@@ -16,6 +16,7 @@
 //! `CHANGE_MS`.
 //! Not here: the rules of the votes without disk and time (`chain`), and their model check (`chain/model`).
 
+mod caches;
 mod latency;
 mod safety;
 mod spread;
@@ -79,14 +80,19 @@ pub(crate) struct Ask {
 #[derive(Debug)]
 enum Wants {
     /// Changes of members, at this time in milliseconds since 1970.
-    Order(Order, u64),
+    Order(Box<Order>, u64),
     /// To lead.
     Lead,
 }
 
 impl Ask {
     pub(crate) fn new(token: u64, expected_version: u64, order: Order, at_ms: u64, now: Time) -> Ask {
-        Ask { token: Some(token), expected_version, wants: Wants::Order(order, at_ms), until: now.plus(CHANGE_MS) }
+        Ask {
+            token: Some(token),
+            expected_version,
+            wants: Wants::Order(Box::new(order), at_ms),
+            until: now.plus(CHANGE_MS),
+        }
     }
 
     /// This node wants to lead from the version after `expected_version` on.
@@ -175,7 +181,7 @@ impl LayoutChanges {
         }
         let layout = shared.layout.as_ref()?;
         let proposal = match &ask.wants {
-            Wants::Order(order, at_ms) => next_layout(shared, layout, order, *at_ms),
+            Wants::Order(order, at_ms) => next_layout(store, shared, layout, order, *at_ms),
             Wants::Lead => {
                 may_lead(shared).and_then(|()| layout.led_by(shared.me(), shared.wall_ms()).map_err(|e| e.to_string()))
             }
@@ -219,7 +225,7 @@ impl LayoutChanges {
         let _ = self.propose(store, shared, Ask::to_lead(None, version, shared.now()));
     }
 
-    /// Proposes the next steps of moves, or of joining a region. Nobody waits for the outcome.
+    /// Proposes the next steps of moves, of joining a region or of eviction. Nobody waits for the outcome.
     pub(crate) fn propose_steps(&mut self, store: &mut dyn Store, shared: &mut Shared, proposal: Layout) {
         let (at, until) = (shared.now(), shared.now().plus(CHANGE_MS));
         self.change = Some(Change { token: None, proposal, again: None, is_new: true, until, at, step: Step::Pausing });

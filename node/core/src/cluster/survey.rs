@@ -11,6 +11,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::Store;
 use crate::base::time::Time;
 use crate::shared::Shared;
+use crate::shared::clocks::ClockReading;
 use crate::shared::effect::{Event, SurveyStatus};
 use crate::shared::message::{Message, Survey};
 use crate::shared::outbox::Release;
@@ -51,6 +52,7 @@ impl Surveys {
         let (now, members, facts) = (shared.now(), shared.other_members(), shared.learned.encode_facts());
         let next_at = now.plus(INTERVAL_MS.max(MEMBER_MS * members.len() as u64));
         self.of.retain(|member, _| shared.is_member(*member));
+        shared.clocks.retain(|member, _| members.contains(member));
         self.due_at = next_at;
         for member in members {
             // It was linked before this node learned what the data needs.
@@ -71,6 +73,14 @@ impl Surveys {
         }
     }
 
+    /// Asks again soon, because somebody waits for the clocks of the others to go on.
+    pub(crate) fn hurry(&mut self, shared: &Shared) {
+        let at = shared.now().plus(shared.settings.probe_interval_ms);
+        for surveyed in self.of.values_mut().filter(|surveyed| surveyed.asked.is_none()) {
+            (surveyed.due_at, self.due_at) = (surveyed.due_at.min(at), self.due_at.min(at));
+        }
+    }
+
     pub(crate) fn on_survey(&mut self, shared: &mut Shared, from: Incarnation, Survey { op, wall_ms, facts }: Survey) {
         if !shared.is_member(from) {
             return;
@@ -85,6 +95,7 @@ impl Surveys {
         if let Some(surveyed) = self.of.get_mut(&from)
             && let Some((_, asked_at)) = surveyed.asked.take_if(|(asked, _)| *asked == op)
         {
+            shared.clocks.insert(from, ClockReading { wall_ms, at: shared.now() });
             surveyed.clock_offset_ms = Some(shared.clock_offset_ms(asked_at, wall_ms));
         }
     }
@@ -107,7 +118,7 @@ impl Surveys {
         let offsets = reached.filter_map(|it| Some((it.name.clone(), self.of.get(&it.incarnation)?.clock_offset_ms?)));
         SurveyStatus {
             level: shared.members_level(),
-            level_needed: shared.learned.level_needed(),
+            level_needed: shared.level_needed(),
             refused: members().filter(|it| shared.is_refused(it.incarnation)).map(|it| it.name.clone()).collect(),
             clock_offsets_ms: offsets.collect(),
         }

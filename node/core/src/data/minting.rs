@@ -82,6 +82,14 @@ impl Minting {
         self.seen_term = self.seen_term.max(seen);
     }
 
+    /// Notes the requests in a state that another node has just written.
+    pub(crate) fn note_requests(&mut self, key: &Key, state: &State) {
+        // The older items of a large map would crowd out all other requests.
+        for (_, payload) in state.dots().filter(|(dot, _)| !key.has_items() || state.top(dot.actor) == dot.counter) {
+            self.recent.insert(payload.request);
+        }
+    }
+
     /// Whether `actor` is this node in its current boot and in `term`.
     pub(crate) fn is_of(&self, actor: Actor, term: u64) -> bool {
         (actor.incarnation, actor.epoch.boot, term_of(actor.epoch)) == (self.incarnation, self.boot, term)

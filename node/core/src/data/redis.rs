@@ -3,7 +3,7 @@
 //! - Each item belongs to a `generation` of its key. Concurrent ones form a `life`, which one *expiry entry* ends.
 //! - `view` says what a read shows of a state. `commands` work on a `draft` of that, and `apply` writes their edits.
 //! - A `transaction` has the commands for one key. Its coordinator reads R replicas, runs it, and writes once.
-//! - `whole` holds a key in one value, for a leader. `reap` says what reaping leaves of a key.
+//! - `whole` holds a key in one value, for a leader. `reap` says what reaping leaves of a key, and `horizon` what eviction does.
 //!
 //! All functions here are pure. Invariant: states merge as bags of dots, so no rule here takes part in a merge.
 
@@ -12,6 +12,7 @@ mod commands;
 mod decimal;
 mod draft;
 mod generation;
+mod horizon;
 mod life;
 mod pattern;
 pub(crate) mod reap;
@@ -25,6 +26,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 pub use commands::{COMMANDS, Call, Combine, Command, integer, memory_usage};
 pub use driftkv_config::redis::{Allowance, Database, Databases};
+pub(crate) use horizon::newest_birth;
+pub use horizon::{is_evicted, without_evicted};
 pub(crate) use life::heeds_later_entries;
 pub use pattern::{Pattern, ScanOptions};
 pub(crate) use transaction::{Context, Ran};

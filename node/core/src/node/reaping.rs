@@ -1,5 +1,5 @@
-//! Connects reaping to the rest of the node. Reaping must know every place that holds a state of a key, and the
-//! leader must know which keys have expired or were reaped.
+//! Connects reaping, eviction and reclaiming to the rest of the node. Reaping must know every place that holds a state
+//! of a key, and the leader must know which keys have expired or were reaped.
 
 use strum::VariantArray;
 
@@ -32,6 +32,31 @@ impl Node {
         self.step_reaping(store, Reaping::tick_round)
     }
 
+    /// Frees what needs no round of all members.
+    pub(super) fn make_room(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        self.eviction.tick(&mut replica!(self, store), &mut self.hints)?;
+        if self.changes.is_idle()
+            && let Some(next) =
+                self.shared.take_level_proposal().or_else(|| self.eviction.take_proposal(&self.shared, &self.quotas))
+        {
+            self.changes.propose_steps(store, &mut self.shared, next);
+        }
+        if !self.reclaiming.is_due(&self.shared) {
+            return Ok(());
+        }
+        let (blocked, under_way) = (self.reaping.blocked(&self.shared), self.reclaims_under_way());
+        let keys = self.reclaiming.step(&replica!(self, store), blocked, under_way)?;
+        if self.reclaiming.is_needed() {
+            self.surveys.hurry(&self.shared);
+        }
+        keys.into_iter().try_for_each(|(key, expired_ms)| match self.shared.leader() {
+            // Half of the room for operations stays with the clients.
+            _ if self.operations() >= self.shared.settings.in_flight_max as usize / 2 => Ok(()),
+            Some(_) => self.lead.expire(&mut replica!(self, store), key),
+            None => self.start_reclaim(store, key, expired_ms),
+        })
+    }
+
     /// Lends reaping what it needs for one step.
     fn step_reaping<T>(
         &mut self,
@@ -54,6 +79,7 @@ impl Node {
             // These hold no state of a key.
             shared, minting, covered, admission, quotas, surveys: _,
             watches: _, handover: _, fence: _, changes: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
+            eviction: _, reclaiming: _,
         } = self;
         let busy = || {
             let mut busy = Busy::default();

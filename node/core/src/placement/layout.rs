@@ -8,6 +8,7 @@
 //! nodes agree on a version (`chain`).
 
 mod assign;
+mod caches;
 mod edit;
 mod regions;
 mod restore;
@@ -15,6 +16,7 @@ mod slot;
 mod step;
 mod wire;
 
+pub use caches::{Cache, CacheOrder, Target};
 pub use edit::{Edit, Order};
 pub use regions::{GreetedBucket, Greeting, Identity, Region, Regions, Sharing, Stage, SyncReasons};
 pub use restore::Restored;
@@ -168,6 +170,9 @@ pub enum LayoutError {
     /// The order about regions is not possible. The text says why, and what to do.
     #[error("{0}")]
     Regions(String),
+    /// The same for an order about caches.
+    #[error("{0}")]
+    Caches(String),
     /// The limit for moves would stop them.
     #[error("a limit of {0} bytes a second is too low; the least is {MOVE_RATE_MIN}")]
     RateTooLow(u64),
@@ -220,6 +225,14 @@ pub struct Layout {
     pub former: Vec<Former>,
     /// The other regions, and what is shared with them.
     pub regions: Regions,
+    /// The protocol level that all members had when the data first needed it; 0 while release 0.4.0 can read everything.
+    pub level: u32,
+    /// The last version that has renewed all rows without changing their owners.
+    pub renewed: u64,
+    /// The buckets that evict, or once did.
+    pub caches: BTreeMap<String, Cache>,
+    /// What other regions have last said of these buckets.
+    partner_caches: BTreeMap<RegionId, BTreeMap<String, Cache>>,
     /// The duties other than [`Duty::Own`].
     duties: BTreeMap<Incarnation, Duty>,
     /// For each partition its *row* of N slots, the first primary first.
@@ -259,6 +272,10 @@ impl Layout {
             move_rate: MOVE_RATE_DEFAULT,
             former: Vec::new(),
             regions: Regions::default(),
+            level: 0,
+            renewed: 0,
+            caches: BTreeMap::new(),
+            partner_caches: BTreeMap::new(),
             duties: BTreeMap::new(),
             slots,
             goal: Vec::new(),

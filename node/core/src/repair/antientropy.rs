@@ -26,7 +26,9 @@ use crate::base::settings::Settings;
 use crate::base::store::{Entry, Found, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, Covered};
+use crate::data::causality::State;
 use crate::data::record::Stored;
+use crate::data::redis::is_evicted;
 use crate::data::tree::{FANOUT, Tree};
 use crate::placement::ring::Ring;
 use crate::serve::replica::{Observer, Written};
@@ -424,6 +426,10 @@ impl AntiEntropy {
                 return Err(StoreError(format!("damaged key of {} bytes", storage_key.len())));
             };
             let state = Stored::read(&storage_key, value)?.state;
+            let horizon = outbox.rows.horizon_of(&key);
+            if horizon > 0 && State::decode(state.clone()).is_ok_and(|state| is_evicted(&state, horizon)) {
+                continue;
+            }
             let purpose = Purpose::AntiEntropy;
             let puts = if self.is_leader_mode { covered.newest_of(store, &key)? } else { Vec::new() };
             let (hint_for, applied) = (None, applied::encode(&puts));

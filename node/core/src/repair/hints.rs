@@ -7,16 +7,17 @@
 //! - A hint is for a slot. While that moves, both of its nodes must acknowledge it, under one row. If its
 //!   target has left the partition, all nodes of the partition must.
 //! - A hint that has no space in the budget is refused. The coordinator then cannot count it. If it
-//!   was surplus, anti-entropy compares the partition soon. Hints that were accepted are never
-//!   dropped, but damage may take one.
+//!   was surplus, anti-entropy compares the partition soon. Hints that were accepted stay
+//!   unless their values are evicted or reclaimed (`hints/obsolete`), but damage may take one.
 //!
-//! Invariants: a hint is deleted only if it still is exactly the state that its target
+//! Invariants: a handoff deletes a hint only if it still is exactly the state that its target
 //! acknowledged, because a newer write may have been merged into it on the way. No hint is for this
 //! node itself.
 //! Not here: which fallback is chosen (`coordinator`), what the owner does with the state
 //! (`replica`), and whether this node may send yet (`node`).
 
 mod handoff;
+mod obsolete;
 
 use std::collections::{BTreeMap, BTreeSet};
 

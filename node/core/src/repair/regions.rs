@@ -16,6 +16,7 @@
 //! Not here: how regions agree to reap (`reap/regions`), and the streams between them, which the driver keeps.
 
 mod backlog;
+mod caches;
 mod checks;
 mod full_sync;
 mod gateway;

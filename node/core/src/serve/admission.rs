@@ -102,6 +102,11 @@ impl DiskAdmission {
         self.is_full
     }
 
+    /// Whether it will soon do so.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        self.is_full || self.seen < self.limit.saturating_mul(2)
+    }
+
     /// The health of this node, as far as space decides it. A refusal counts before the next look confirms it.
     pub(crate) fn health(&self) -> Health {
         if self.is_full || self.free < self.needed {

@@ -21,7 +21,7 @@ use crate::data::part::key_in;
 use crate::data::record::state_hash;
 use crate::data::tree::partition_range;
 use crate::shared::Shared;
-use crate::shared::effect::{AdminReply, Effect, Event, Failure, List, Listed};
+use crate::shared::effect::{AdminReply, Effect, Event, Failure, Filter, List, Listed};
 use crate::shared::message::{ListAsk, ListPart, ListedState, Message, Move};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
@@ -71,7 +71,13 @@ pub(crate) fn first_question(shared: &Shared, list: &List) -> ListAsk {
     let partition = PartitionId::at((position_of(&list.from) >> 32) as u32, shared.settings.cluster.partitions);
     let (from, filter, bytes_max) =
         (list.from.clone(), list.filter.clone(), shared.settings.part_bytes.min(STEP_BYTES));
-    ListAsk { op: 0, partition, from, bytes_max, takes_stubs: filter.omits_values, filter }
+    ListAsk { op: 0, partition, from, bytes_max, takes_stubs: takes_stubs(shared, &filter), filter }
+}
+
+/// A stub says that its key shows for ever, which is not so in a cache.
+fn takes_stubs(shared: &Shared, filter: &Filter) -> bool {
+    let may_list = |cache: &String| !filter.omits_redis && filter.bucket.as_ref().is_none_or(|bucket| bucket == cache);
+    filter.omits_values && !shared.caches.keys().any(may_list)
 }
 
 impl Step {
@@ -110,7 +116,7 @@ impl Listings {
     ) -> Result<(), StoreError> {
         match self.quorum_of(shared, &list) {
             Ok(r) => {
-                let (deadline, takes_stubs) = (shared.deadline(shared.now(), 0), list.filter.omits_values);
+                let (deadline, takes_stubs) = (shared.deadline(shared.now(), 0), takes_stubs(shared, &list.filter));
                 let list = List { r, ..list };
                 return self.ask(
                     store,
@@ -147,7 +153,7 @@ impl Listings {
             return Ok(());
         }
         // A step without its stubs may read more than was fetched for it here. A peer fetches that before it answers.
-        let prefers_me = step.takes_stubs == step.list.filter.omits_values;
+        let prefers_me = step.takes_stubs == takes_stubs(shared, &step.list.filter);
         asked.sort_by_key(|node| (!shared.reaches_disk(*node), (*node == me) != prefers_me));
         asked.truncate(if step.asks_all { usize::MAX } else { step.list.r as usize });
         let is_left_over = step.list.is_local && shared.is_cleaning_up(partition);
@@ -170,6 +176,19 @@ impl Listings {
     pub(crate) fn pending_question(&self, shared: &Shared, id: u64, to: Incarnation) -> Option<Message> {
         let op = self.ops.get(&id).filter(|op| !op.has_heard(to))?;
         Some(Message::Move(Move::ListAsk(Box::new(op.step.question(shared, id)))))
+    }
+
+    /// Repeats all open questions.
+    pub(crate) fn ask_again(&self, shared: &mut Shared) {
+        for (id, op) in &self.ops {
+            for to in shared.primaries(op.partition) {
+                if let Some(question) =
+                    self.pending_question(shared, *id, to).filter(|_| to != shared.me() && !op.step.list.is_local)
+                {
+                    shared.outbox.send(Release::Now, to, question);
+                }
+            }
+        }
     }
 
     /// Takes the answer of a peer of release 0.3.0.
@@ -228,7 +247,7 @@ impl Listings {
 
     fn finish_step(&mut self, store: &dyn Store, shared: &mut Shared, op: ListOp) -> Result<(), StoreError> {
         let (is_leader_mode, wall_ms) = (shared.leader().is_some(), shared.wall_ms());
-        match op.fold.listed(&op.step.list.filter, is_leader_mode, wall_ms) {
+        match op.fold.listed(&op.step.list.filter, &shared.outbox.rows, is_leader_mode, wall_ms) {
             Some(Listed { keys, next }) => {
                 let (_, next_partition) = partition_range(op.partition, shared.settings.cluster.partitions);
                 let next = next.or(next_partition.map(|start| Bytes::copy_from_slice(&start)));

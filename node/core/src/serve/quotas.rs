@@ -2,8 +2,8 @@
 //!
 //! A node counts the records of the partitions that it reads, and takes them for a sample of the ring. Writes keep the
 //! counts current. A walk through the index makes them anew when the quotas or the layout change, and now and then.
-//! Invariants: only the coordinator of a client's put refuses, and only what adds a key or bytes. Without a quota,
-//! nothing is counted.
+//! Invariants: only the coordinator of a client's put refuses, and only what adds a key or bytes. Without a quota
+//! or a cache, nothing is counted.
 
 use std::collections::BTreeMap;
 
@@ -51,6 +51,8 @@ struct Account {
     /// The buckets of a user; `None` if `name` is that of a bucket.
     patterns: Option<Vec<String>>,
     quota: Quota,
+    /// Whether it only measures a cache. It then counts tombstones too.
+    is_cache: bool,
     used: Size,
     /// What lies before the cursor of the walk.
     walked: Size,
@@ -95,9 +97,35 @@ impl Quotas {
         (self.walk, self.due_at) = (None, Time(0));
     }
 
+    /// The records of a cache in the whole cluster, and their bytes. They are too low until its first walk has ended.
+    pub(crate) fn size_of_cache(&self, shared: &Shared, bucket: &str) -> (u64, u64) {
+        let account = self.accounts.iter().find(|account| account.is_cache && account.name == bucket);
+        let size = self.extrapolate(shared, account.map(|account| account.used).unwrap_or_default());
+        (size.keys, size.bytes)
+    }
+
+    /// Counts these caches from now on.
+    pub(crate) fn add_caches<'a>(&mut self, buckets: impl Iterator<Item = &'a String>) {
+        for bucket in buckets {
+            if !self.accounts.iter().any(|account| account.is_cache && account.name == *bucket) {
+                self.accounts.push(Account { is_cache: true, ..Account::new(bucket, None, Quota::default()) });
+                (self.walk, self.due_at) = (None, Time(0));
+            }
+        }
+    }
+
+    /// Whether three quarters of a quota are used: of one that `key` counts for, or of any.
+    pub(crate) fn is_nearly_used(&self, shared: &Shared, key: Option<&Key>) -> bool {
+        let is_near = |used: u64, max: Option<u64>| max.is_some_and(|max| used >= max - max / 4);
+        self.accounts.iter().filter(|account| key.is_none_or(|key| account.covers(key))).any(|account| {
+            let used = self.extrapolate(shared, account.used);
+            is_near(used.keys, account.quota.keys_max) || is_near(used.bytes, account.quota.bytes_max)
+        })
+    }
+
     /// Calls `growth` unless no quota could refuse `put`, because measuring walks through whole states.
     pub(super) fn measure(&self, put: &Put, growth: impl FnOnce() -> Growth) -> Option<Growth> {
-        (!self.accounts.is_empty() && put.write.bytes_added().is_some()).then(growth)
+        (self.accounts.iter().any(|account| !account.is_cache) && put.write.bytes_added().is_some()).then(growth)
     }
 
     /// Refuses a client's put whose growth would exceed a quota.
@@ -110,7 +138,7 @@ impl Quotas {
         let overhead = if is_new { bucket.len() + put.key.key().len() + RECORD_OVERHEAD_BYTES } else { 0 };
         let growth = (bytes + overhead) as u64;
         let binds = |account: &&Account| account.patterns.is_none() || account.name.as_bytes() == put.user;
-        for account in self.accounts.iter().filter(binds).filter(|account| account.covers(&bucket)) {
+        for account in self.accounts.iter().filter(binds).filter(|account| account.covers(&put.key)) {
             let used = self.extrapolate(shared, account.used);
             let limit = match account.quota {
                 Quota { keys_max: Some(max), .. } if is_new && used.keys >= max => {
@@ -132,11 +160,10 @@ impl Quotas {
         if self.accounts.is_empty() {
             return;
         }
-        let bucket = key.bucket_name();
-        let mut accounts = self.accounts.iter_mut().filter(|account| account.covers(&bucket)).peekable();
+        let mut accounts = self.accounts.iter_mut().filter(|account| account.covers(key)).peekable();
         let entry = accounts.peek().and_then(|_| store.entry(store.id_of(&key.storage_key())));
-        let Some(entry) = entry.filter(|entry| counts(shared, entry)) else { return };
-        for account in accounts {
+        let Some(entry) = entry.filter(|entry| is_owned(shared, entry)) else { return };
+        for account in accounts.filter(|account| account.counts(&entry)) {
             account.used.add(&entry, sign);
             if self.walk.as_ref().is_some_and(|walk| entry.id.position < walk.cursor) {
                 account.walked.add(&entry, sign);
@@ -149,7 +176,7 @@ impl Quotas {
             let Size { keys, bytes } = self.extrapolate(shared, *used);
             QuotaUsage { name: name.clone(), is_user: patterns.is_some(), quota: *quota, keys, bytes }
         };
-        self.accounts.iter().map(usage).collect()
+        self.accounts.iter().filter(|account| !account.is_cache).map(usage).collect()
     }
 
     pub(crate) fn wake(&self, shared: &Shared) -> Option<Time> {
@@ -158,13 +185,14 @@ impl Quotas {
 
     /// Begins a walk or takes a step, if it is time.
     pub(crate) fn tick(&mut self, store: &dyn Store, shared: &Shared) -> Result<(), StoreError> {
-        let is_outdated = self.walk.is_none() && self.version != shared.outbox.layout_version;
+        let version = shared.outbox.layout_version.min(shared.ring_version);
+        let is_outdated = self.walk.is_none() && self.version != version;
         if self.accounts.is_empty() || (shared.now() < self.due_at && !is_outdated) {
             return Ok(());
         }
         let mut walk = self.walk.take().unwrap_or_else(|| {
             self.accounts.iter_mut().for_each(|account| account.walked = Size::default());
-            self.version = shared.outbox.layout_version;
+            self.version = version;
             Walk::default()
         });
         if let Some(cursor) = walk.step(store, shared, &mut self.accounts)? {
@@ -221,7 +249,7 @@ impl Walk {
         }
         let (mut entries, mut unnamed, mut passed) = (Vec::new(), BTreeMap::new(), 0);
         let next = visit(store, self.cursor..=u64::MAX, |entry| {
-            if counts(shared, &entry) && !entry.is_damaged {
+            if is_owned(shared, &entry) && !entry.is_damaged {
                 entries.push(entry);
                 unnamed.extend((!self.labels.contains_key(&entry.id.label)).then_some((entry.id.label, entry.id)));
             }
@@ -235,13 +263,14 @@ impl Walk {
         }
         for (label, id) in unnamed {
             let Found::Whole(head) = store.head(id)? else { continue };
-            let Some(bucket) = Key::from_storage_key(&head.key).map(|key| key.bucket_name()) else { continue };
-            let covering = accounts.iter().enumerate().filter(|(_, account)| account.covers(&bucket));
+            let Some(key) = Key::from_storage_key(&head.key) else { continue };
+            let covering = accounts.iter().enumerate().filter(|(_, account)| account.covers(&key));
             self.labels.insert(label, covering.map(|(index, _)| index).collect());
         }
         for entry in entries {
             for index in self.labels.get(&entry.id.label).into_iter().flatten() {
-                accounts.get_mut(*index).into_iter().for_each(|account| account.walked.add(&entry, 1));
+                let account = accounts.get_mut(*index).filter(|account| account.counts(&entry));
+                account.into_iter().for_each(|account| account.walked.add(&entry, 1));
             }
         }
         Ok(next)
@@ -250,11 +279,23 @@ impl Walk {
 
 impl Account {
     fn new(name: &str, patterns: Option<Vec<String>>, quota: Quota) -> Account {
-        Account { name: name.to_owned(), patterns, quota, used: Size::default(), walked: Size::default() }
+        Account {
+            name: name.to_owned(),
+            patterns,
+            quota,
+            is_cache: false,
+            used: Size::default(),
+            walked: Size::default(),
+        }
     }
 
-    fn covers(&self, bucket: &[u8]) -> bool {
-        let Some(patterns) = &self.patterns else { return bucket == self.name.as_bytes() };
+    fn counts(&self, entry: &Entry) -> bool {
+        self.is_cache || entry.description.has_value
+    }
+
+    fn covers(&self, key: &Key) -> bool {
+        let bucket = key.bucket_name();
+        let Some(patterns) = &self.patterns else { return bucket == self.name };
         patterns.iter().any(|pattern| match pattern.strip_suffix('*') {
             Some(beginning) => bucket.starts_with(beginning.as_bytes()),
             None => bucket == pattern.as_bytes(),
@@ -285,8 +326,8 @@ fn item_bytes(state: &State) -> usize {
     state.dots().filter_map(|(_, payload)| bytes(payload)).map(|bytes| bytes + ITEM_OVERHEAD_BYTES).sum()
 }
 
-/// Tombstones do not count, and neither do partitions that come or go.
-fn counts(shared: &Shared, entry: &Entry) -> bool {
+/// Partitions that come or go do not count.
+pub(crate) fn is_owned(shared: &Shared, entry: &Entry) -> bool {
     let partition = PartitionId::at((entry.id.position >> 32) as u32, shared.settings.cluster.partitions);
-    entry.description.has_value && shared.is_primary(partition, shared.me())
+    shared.is_primary(partition, shared.me())
 }

@@ -9,7 +9,7 @@
 //!   keeps all other states that it is sent.
 //! - While its record of a key is damaged, it neither shows nor takes any state of that key (`repair/healing`).
 //!
-//! Invariant: a stored state only grows, until it is reaped or damaged. Its entry in the hash tree changes in the same
+//! Invariant: a stored state only grows, until it is reaped, evicted or damaged. Its entry in the hash tree changes in the same
 //! batch, and so do the dedup records of the puts that it covers (`applied`).
 
 mod local;
@@ -22,7 +22,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
-use crate::data::causality::{Dot, State};
+use crate::data::causality::State;
 use crate::data::record::{Record, is_indexed, state_hash};
 use crate::node::Node;
 use crate::placement::layout::{Duty, Slot};
@@ -81,6 +81,12 @@ impl Node {
         let (me, owner) = (self.shared.me(), replicate.hint_for.unwrap_or(self.shared.me()));
         let Some(ring) = &self.shared.ring else { return Ok(Err(Refusal::NotReady)) };
         let partition = ring.partition_of(&replicate.key);
+        if replicate.purpose == Purpose::Reclaim
+            && !self.shared.stores(partition)
+            && self.admission.log.takes(incoming.size())
+        {
+            return self.hints.reclaim(store, &mut self.shared, &mut self.covered, &replicate.key, &incoming).map(Ok);
+        }
         if !ring.is_named(partition, owner) || (owner == me && !self.shared.stores(partition)) {
             return Ok(Err(Refusal::NotOwner));
         }
@@ -97,11 +103,7 @@ impl Node {
             return Ok(if is_void { Ok(()) } else { Err(Refusal::IndexFull) });
         }
         if is_recent {
-            // The older items of a large map would crowd out all other requests.
-            let is_newest = |dot: Dot| !replicate.key.has_items() || incoming.top(dot.actor) == dot.counter;
-            for (_, payload) in incoming.dots().filter(|(dot, _)| is_newest(*dot)) {
-                self.minting.recent.insert(payload.request);
-            }
+            self.minting.note_requests(&replicate.key, &incoming);
         }
         // A dedup record of a put that the state does not know proves nothing. It could even replace one
         // that proves something.
@@ -123,6 +125,9 @@ impl Node {
             local.record = Record::default();
         }
         replica!(self, store).because(cause_of(replicate)).merge_data(&replicate.key, local, &incoming)?;
+        if replicate.purpose == Purpose::Reclaim {
+            self.hints.reclaim(store, &mut self.shared, &mut self.covered, &replicate.key, &incoming)?;
+        }
         Ok(Ok(()))
     }
 
@@ -174,6 +179,9 @@ impl Node {
         let leaves = self.shared.layout.as_ref().is_some_and(|layout| layout.duty(self.shared.me()) == Duty::Leave);
         if leaves || self.shared.moving(self.shared.partition_of(key)).iter().any(joins) {
             return Ok(Err(Refusal::NotOwner));
+        }
+        if self.shared.may_evict(key, state) {
+            return Ok(Ok(()));
         }
         if !self.admission.index.takes_new(state) && self.hints.read(store, key)?.is_empty() {
             return Ok(Err(Refusal::IndexFull));
@@ -291,7 +299,7 @@ impl Node {
 
 fn cause_of(replicate: &Replicate) -> Cause {
     match replicate.purpose {
-        Purpose::Put => Cause::Replicated,
+        Purpose::Put | Purpose::Reclaim => Cause::Replicated,
         Purpose::Merge(from) => Cause::Region { from, hash: state_hash(&replicate.state) },
         Purpose::Repair | Purpose::Handoff | Purpose::AntiEntropy => Cause::Repair,
     }

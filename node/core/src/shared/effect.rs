@@ -22,7 +22,7 @@ use crate::placement::layout::{Layout, Leader, Order, Restored};
 pub use crate::shared::large_keys::LargeKey;
 use crate::shared::message::{Class, Envelope, Mark};
 pub use admin::{BackupHold, Blocker, DamagedKey, Filter, List, Listed, MoveStatus, ReapStatus, Shown};
-pub use admin::{RegionBlocker, SurveyStatus};
+pub use admin::{CacheStatus, RegionBlocker, SurveyStatus};
 pub use client::{Achieved, Answerer, Get, ReadMode, Reply, Request};
 pub use event::Event;
 pub use failure::Failure;
@@ -239,6 +239,7 @@ pub struct Status {
     pub survey: SurveyStatus,
     pub index: IndexStatus,
     pub quotas: Vec<QuotaUsage>,
+    pub caches: Vec<CacheStatus>,
     /// The fullest of the keys that are near a limit.
     pub large_keys: Vec<LargeKey>,
     /// The last round of reaping, and the lowest mark of a copy that may be restored together with this disk.

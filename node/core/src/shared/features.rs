@@ -6,11 +6,16 @@
 //! - The questions about *holders* decide what may be written. The holders of a bucket are all members, and the regions
 //!   that it has accepted. Their levels are remembered (`learned`), so an absent one switches nothing off.
 //! - A member or region that turns out to be too old for what was written is kept away from it.
+//! - The layout records a level before the first state needs it. An older release then cannot open the data.
 
 use super::Shared;
+use super::effect::Failure;
 use crate::base::feature::Feature;
 use crate::base::id::{Incarnation, Key, RegionId};
 use crate::base::planted::{Bug, planted};
+use crate::data::causality::State;
+use crate::data::needs::feature_needed;
+use crate::placement::layout::Layout;
 
 impl Shared {
     /// Whether `peer` has the feature, or `None` before its first handshake.
@@ -81,10 +86,35 @@ impl Shared {
 
     /// Whether this node neither hears nor asks `peer`, because its release would destroy what the cluster holds.
     pub(crate) fn is_refused(&self, peer: Incarnation) -> bool {
-        let needed = self.learned.level_needed();
+        let needed = self.level_needed();
         needed > 0
             && !planted(Bug::OlderMemberServes)
             && self.learned.member_level(peer).is_some_and(|level| level < needed)
+    }
+
+    /// The level below which a release cannot serve this cluster; 0 if release 0.4.0 can.
+    pub(crate) fn level_needed(&self) -> u32 {
+        self.learned.level_needed().max(self.layout.as_ref().map_or(0, |layout| layout.level))
+    }
+
+    /// Refuses a new state until the layout has the level that it needs, and asks for that.
+    pub(crate) fn check_level(&mut self, key: &Key, state: &State) -> Result<(), Failure> {
+        let needed = feature_needed(key, state).map_or(0, Feature::level);
+        if self.layout.as_ref().is_none_or(|layout| needed <= layout.level) || planted(Bug::LevelNotRecorded) {
+            return Ok(());
+        }
+        self.wanted_level = self.wanted_level.max(needed);
+        let why = "the first use of this command changes the layout, which needs a majority of the nodes and waits for a backup";
+        Err(Failure::NotReady(why.to_owned()))
+    }
+
+    /// The next layout, if a write has asked for a level that all members have.
+    pub(crate) fn take_level_proposal(&mut self) -> Option<Layout> {
+        let (level, layout) = (std::mem::take(&mut self.wanted_level), self.layout.as_ref()?);
+        let is_due = layout.level < level && level <= self.members_level() && self.hold.is_none();
+        let mut next = is_due.then(|| layout.successor(self.wall_ms()))??;
+        next.raise_level(level);
+        Some(next)
     }
 
     fn member_levels(&self) -> impl Iterator<Item = (&str, u32)> {

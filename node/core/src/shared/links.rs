@@ -36,6 +36,10 @@ pub(crate) struct Link {
     /// The last greeting, unless there is an objection to it.
     pub(crate) greeting: Option<Box<Greeting>>,
     pub(crate) objection: Option<String>,
+    /// Some horizons of ours, and the time before which all writes were then delivered or evicted.
+    pub(crate) awaited_horizons: (BTreeMap<String, u64>, Time),
+    /// That time for the last such horizons that the region has taken.
+    pub(crate) horizons_cover: Time,
     /// Why the last attempt has failed, if it has.
     pub(crate) trouble: Option<String>,
     /// When the region last gave an answer that was no refusal, and since when it has done so without a long break.

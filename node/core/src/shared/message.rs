@@ -117,6 +117,8 @@ pub enum Purpose {
     Handoff,
     /// A hash tree exchange found a difference.
     AntiEntropy,
+    /// It covers expired values, also in the hints that the receiver holds.
+    Reclaim,
 }
 
 /// The largest layout that travels together with requests.

@@ -3,7 +3,11 @@
 //!
 //! Invariant: a node obeys a request about a partition only if the sender goes by the same row.
 
-use crate::base::id::PartitionId;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::base::id::{Key, PartitionId};
 use crate::placement::layout::Layout;
 use crate::shared::forwarded::decode_forwarded_put;
 use crate::shared::message::{Message, Move};
@@ -16,16 +20,26 @@ pub(crate) struct Rows {
     all: Option<u64>,
     /// The term of the leader; 0 if there is none.
     term: u64,
+    /// The horizons that hold under these rows, by [`Key::bucket`].
+    horizons: BTreeMap<Bytes, u64>,
 }
 
 impl Rows {
     pub(crate) fn new(layout: &Layout) -> Rows {
         // A new leader is a new row. So nobody obeys a leader of an older term.
         let term = layout.leader.map_or(0, |leader| leader.term);
-        let since = |partition| layout.since(PartitionId(partition)).max(term);
+        // So is a new horizon. Under the old one, a stale value would win against a dropped tombstone.
+        let since = |partition| layout.since(PartitionId(partition)).max(term).max(layout.renewed);
         let since: Vec<u64> = (0..layout.partitions).map(since).collect();
         let all = since.first().copied().filter(|first| since.iter().all(|version| version == first));
-        Rows { since, all, term }
+        let stored = |bucket: &str| Key::redis(bucket.as_bytes(), "").bucket().clone();
+        let horizons = layout.caches.iter().map(|(bucket, cache)| (stored(bucket), cache.horizon)).collect();
+        Rows { since, all, term, horizons }
+    }
+
+    /// The horizon for `key`; 0 if there is none.
+    pub(crate) fn horizon_of(&self, key: &Key) -> u64 {
+        self.horizons.get(key.bucket()).copied().unwrap_or(0)
     }
 
     /// The version for the partition that `message` is about. It has no meaning if the message is about

@@ -172,6 +172,7 @@ async fn status_layout_and_digest_come_from_the_engine() {
             leads: false,
             moves: Default::default(),
             hold: None,
+            caches: Vec::new(),
             quotas: Vec::new(),
             large_keys: Vec::new(),
             mark: Default::default(),

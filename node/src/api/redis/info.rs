@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use driftkv_core::config::Mode;
-use driftkv_core::effect::{AdminReply, AdminRequest};
+use driftkv_core::effect::{AdminReply, AdminRequest, CacheStatus};
 use driftkv_core::redis::Frame;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -29,6 +29,9 @@ const REUSE_MAX: Duration = Duration::from_secs(60);
 /// If a new estimate takes longer than this, the last one is shown.
 const ESTIMATE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long the figures of the caches are used again.
+const CACHES_REUSE: Duration = Duration::from_millis(100);
+
 /// What the Redis port has counted since the node's start.
 #[derive(Debug, Default)]
 pub(super) struct Statistics {
@@ -40,7 +43,9 @@ pub(super) struct Statistics {
     pub(super) output_bytes: Counter,
     /// The last estimate for each database.
     keys: Mutex<Vec<RedisKeys>>,
-    /// When the next one is due. It is locked while one is made.
+    /// When the engine was last asked for its caches, and its last answer.
+    caches: tokio::sync::Mutex<(Option<Instant>, Vec<CacheStatus>)>,
+    /// When the next estimate is due. It is locked while one is made.
     next_estimate: Arc<tokio::sync::Mutex<Option<Instant>>>,
 }
 
@@ -51,16 +56,32 @@ impl Session {
         if is_all || is_named("Keyspace") {
             let _ = tokio::time::timeout(ESTIMATE_TIMEOUT, estimate_keys(Arc::clone(&self.api))).await;
         }
+        let cache = if is_all || is_named("Memory") || is_named("Stats") { self.cache().await } else { None };
         let section = |name| {
-            let lines: String = self.fields(name).split_whitespace().flat_map(|field| [field, "\r\n"]).collect();
+            let lines: String =
+                self.fields(name, cache.as_ref()).split_whitespace().flat_map(|field| [field, "\r\n"]).collect();
             format!("# {name}\r\n{lines}")
         };
         let shown: Vec<String> = SECTIONS.into_iter().filter(|name| is_all || is_named(name)).map(section).collect();
         Frame::Verbatim(shown.join("\r\n").into())
     }
 
+    /// The bucket of the selected database, if it evicts.
+    pub(super) async fn cache(&self) -> Option<CacheStatus> {
+        let store = self.store().ok().filter(|store| store.pass.may_read(&store.database.bucket))?;
+        let (asked_at, caches) = &mut *self.api.statistics.caches.lock().await;
+        if asked_at.is_none_or(|at| at.elapsed() >= CACHES_REUSE) {
+            let asked = tokio::time::timeout(ESTIMATE_TIMEOUT, self.api.kv.handle.admin(AdminRequest::Status)).await;
+            if let Ok(Some(AdminReply::Status(status))) = asked {
+                *caches = status.caches;
+            }
+            *asked_at = Some(Instant::now());
+        }
+        caches.iter().find(|cache| cache.bucket == store.database.bucket).cloned()
+    }
+
     /// The fields of a section, with spaces between them.
-    fn fields(&self, section: &str) -> String {
+    fn fields(&self, section: &str, cache: Option<&CacheStatus>) -> String {
         let (api, counted) = (&self.api, &self.api.statistics);
         match section {
             "Server" => format!(
@@ -73,20 +94,24 @@ impl Session {
             ),
             "Clients" => format!("connected_clients:{} blocked_clients:0", counted.connections.get()),
             "Memory" => {
-                let bytes = api.kv.handle.monitor().stats().live_bytes;
+                let bytes = cache.map_or_else(|| api.kv.handle.monitor().stats().live_bytes, |cache| cache.bytes);
+                let ((most, policy), more) = (memory_limit(cache), cache.map(cache_fields).unwrap_or_default());
                 let mib = bytes as f64 / f64::from(1 << 20);
-                format!("used_memory:{bytes} used_memory_human:{mib:.2}M maxmemory:0 maxmemory_policy:noeviction")
+                format!(
+                    "used_memory:{bytes} used_memory_human:{mib:.2}M maxmemory:{most} maxmemory_policy:{policy} {more}"
+                )
             }
             "Persistence" => "loading:0 aof_enabled:1 rdb_bgsave_in_progress:0 aof_rewrite_in_progress:0".to_owned(),
             "Stats" => format!(
                 "total_connections_received:{} total_commands_processed:{} total_net_input_bytes:{} \
-                 total_net_output_bytes:{} keyspace_hits:{} keyspace_misses:{} evicted_keys:0",
+                 total_net_output_bytes:{} keyspace_hits:{} keyspace_misses:{} evicted_keys:{}",
                 api.last_client_id.load(Ordering::Relaxed),
                 counted.commands.get(),
                 counted.input_bytes.get(),
                 counted.output_bytes.get(),
                 counted.hits.get(),
-                counted.misses.get()
+                counted.misses.get(),
+                cache.map_or(0, |cache| cache.evicted)
             ),
             "Replication" => "role:master connected_slaves:0".to_owned(),
             "Cluster" => "cluster_enabled:0".to_owned(),
@@ -104,6 +129,18 @@ impl Session {
         }
         fields
     }
+}
+
+/// `maxmemory` and its policy. Symfony's tags refuse one that begins with `allkeys-`, because eviction would break them.
+pub(super) fn memory_limit(cache: Option<&CacheStatus>) -> (u64, &'static str) {
+    cache.map_or((0, "noeviction"), |cache| (cache.target.bytes, "allkeys-fifo"))
+}
+
+fn cache_fields(CacheStatus { keys, target, hits, misses, age_ms, .. }: &CacheStatus) -> String {
+    let (most, age) = (target.keys, age_ms.unwrap_or(0) / 1_000);
+    format!(
+        "cache_keys:{keys} cache_maxkeys:{most} cache_hits:{hits} cache_misses:{misses} cache_eviction_age_seconds:{age}"
+    )
 }
 
 /// Makes a new estimate if one is due. That goes on when its caller stops waiting.

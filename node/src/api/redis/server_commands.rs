@@ -84,14 +84,8 @@ const SUBCOMMANDS: [(&str, &str, i32); 14] = [
 ];
 
 /// What `CONFIG GET` knows.
-const SETTINGS: [(&str, &str); 6] = [
-    ("appendfsync", "always"),
-    ("appendonly", "yes"),
-    ("maxmemory", "0"),
-    ("maxmemory-policy", "noeviction"),
-    ("notify-keyspace-events", ""),
-    ("save", ""),
-];
+const SETTINGS: [(&str, &str); 4] =
+    [("appendfsync", "always"), ("appendonly", "yes"), ("notify-keyspace-events", ""), ("save", "")];
 
 impl ServerCommand {
     pub(super) fn find(name: &[u8]) -> Option<&'static ServerCommand> {
@@ -218,7 +212,7 @@ impl Session {
                     _ => names.iter().map(|name| find(name).map_or(Frame::Nil, |(_, it)| it.clone())).collect(),
                 }))
             }
-            ("CONFIG", b"GET", [_, ..]) => self.settings(words),
+            ("CONFIG", b"GET", [_, ..]) => self.settings(words).await,
             ("FUNCTION", b"FLUSH", _) => check_flush_mode(words).map(|()| Frame::OK),
             ("SCRIPT", b"LOAD", [text]) => scripts.load(text).await,
             ("SCRIPT", b"EXISTS", [_, ..]) => scripts.exist(identity, words).await,
@@ -276,12 +270,14 @@ impl Session {
         self.selected().map(|_| Frame::OK)
     }
 
-    fn settings(&self, patterns: &[Bytes]) -> Result<Frame, Frame> {
+    async fn settings(&self, patterns: &[Bytes]) -> Result<Frame, Frame> {
+        let (most, policy) = super::info::memory_limit(self.cache().await.as_ref());
+        let most = most.to_string();
         let patterns = patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase()));
         let count = self.api.databases.iter().last().map_or(0, |last| last.number + 1).to_string();
         let mut all: Vec<(&str, &str, bool)> = SETTINGS
             .into_iter()
-            .chain([("databases", count.as_str())])
+            .chain([("maxmemory", most.as_str()), ("maxmemory-policy", policy), ("databases", count.as_str())])
             .map(|(name, value)| (name, value, false))
             .collect();
         for pattern in patterns.take(256) {

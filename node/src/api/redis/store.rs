@@ -26,6 +26,8 @@ use crate::security::AuthContext;
 pub(super) const CALL: &str = "Redis";
 /// The replies of one command, block or batch may be as large as so many full keys.
 const REPLY_KEYS_MAX: usize = 130;
+const CACHE_ADVICE: &str =
+    "Without a leader, a cache can evict instead, at a target well below any quota (docs/cache.md)";
 /// The first and the longest pause between two attempts.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 
@@ -122,6 +124,7 @@ impl Store<'_> {
 
     pub(super) async fn write(&self, key: &Bytes, transaction: &Transaction) -> Result<Vec<Frame>, Fault> {
         let put = Put::of_transaction(self.key(key), transaction, RequestId(0));
+        let put = Put { ttl_ms: self.database.default_expiry_ms.or(put.ttl_ms), ..put };
         // A plain `SET` at another owner could be lost to a `SET NX`, or leave a counter without its time to live.
         let has_rivals = self.database.allow.iter().any(|allowance| allowance.depends_on_order());
         let put = if has_rivals { put.at_first_owner() } else { put };
@@ -300,8 +303,9 @@ impl From<Failure> for Fault {
     fn from(failure: Failure) -> Fault {
         let is_full =
             matches!(failure.cause(), Failure::DiskFull { .. } | Failure::IndexFull { .. } | Failure::QuotaExceeded(_));
-        let kind = if is_full { "OOM" } else { "ERR" };
-        Fault::Failed { kind, why: failure.to_string(), may_be_applied: failure.maybe_applied() }
+        let (kind, why) =
+            if is_full { ("OOM", format!("{failure}. {CACHE_ADVICE}")) } else { ("ERR", failure.to_string()) };
+        Fault::Failed { kind, why, may_be_applied: failure.maybe_applied() }
     }
 }
 

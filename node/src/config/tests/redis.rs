@@ -14,7 +14,10 @@ fn a_flag_and_the_file_declare_the_same_databases() {
     let both = format!("{PLAIN}; 0,allow=many-keys+Counters,bucket=sessions");
     let config = load_with_needed(&["--redis-database", &both]).unwrap();
     let allow = [Allowance::Counters, Allowance::ManyKeys].into();
-    assert_eq!(config.redis.get(0), Some(&Database { number: 0, bucket: "sessions".to_owned(), allow }));
+    assert_eq!(
+        config.redis.get(0),
+        Some(&Database { default_expiry_ms: None, number: 0, bucket: "sessions".to_owned(), allow })
+    );
     assert_eq!(config.redis.iter().map(written_database).collect::<Vec<_>>(), [SESSIONS, PLAIN]);
     assert_eq!(config.listen_redis, every_address(6379));
     assert_eq!(load_with_needed(&["--redis-database", SESSIONS, "--redis-database", PLAIN]).unwrap(), config);

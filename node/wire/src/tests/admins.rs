@@ -86,6 +86,7 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
             leads: false,
             moves: Default::default(),
             hold: None,
+            caches: Vec::new(),
             quotas: Vec::new(),
             large_keys: Vec::new(),
             region: String::new(),

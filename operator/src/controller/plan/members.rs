@@ -9,6 +9,7 @@
 //! accepts a loss of data.
 //! Not here: the number of pods (`shape`). The nodes move the partitions by themselves.
 
+use driftkv_admin::caches::ring_version;
 use driftkv_admin::membership::{Changes, joiners_max};
 use driftkv_admin::view::had;
 use driftkv_admin::{NodeState, health};
@@ -110,7 +111,7 @@ pub(super) fn edit(inputs: &Inputs<'_>, layout: &Layout, mut step: Step, request
     let stays = |ordinal: u32| ordinal < inputs.cluster.spec.replicas;
     let best = serving(inputs)
         .max_by_key(|(ordinal, node)| (reach(node), !node.health().is_sick(), stays(*ordinal), node.layout_version));
-    let request = Request::Edit(EditLayoutRequest { expected_version: layout.version, ..request });
+    let request = Request::Edit(EditLayoutRequest { expected_version: ring_version(layout), ..request });
     step.request = best.and_then(|(ordinal, _)| inputs.ip(ordinal)).map(|ip| (ip, request));
     step
 }

@@ -4,6 +4,7 @@
 //! - The transition time of a condition changes only with its status.
 //! - Ready is true only if the whole spec is true now. A paused cluster can be Ready, too.
 
+use driftkv_admin::caches::ring_version;
 use driftkv_proto::v1::Layout;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
@@ -61,7 +62,7 @@ pub(super) fn assemble(inputs: &Inputs<'_>, phase: Phase, drafts: Vec<ConditionD
         nodes: (0..nodes).map(|ordinal| node(inputs, ordinal)).collect(),
         regions: regions::statuses(inputs),
         endpoints: Some(inputs.names.endpoints(inputs.cluster.spec.replicas)),
-        layout_version: layout.map_or(last.layout_version, |layout| layout.version),
+        layout_version: layout.map_or(last.layout_version, ring_version),
         cluster_id: layout.map(|layout| hex(&layout.cluster_id)).or(last.cluster_id),
         zones_from: from.or(last.zones_from),
         volume_size: volumes::smallest(inputs),

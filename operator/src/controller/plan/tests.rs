@@ -5,6 +5,7 @@
 mod advice;
 mod backup;
 mod bootstrap;
+mod caches;
 mod drift;
 mod members;
 mod migration;

@@ -8,6 +8,7 @@
 //! Not here: partitions. The nodes move them, so that their copies are in different zones again.
 
 use driftkv_admin::NodeState;
+use driftkv_admin::caches::ring_version;
 use driftkv_proto::v1::{EditLayoutRequest, Member, MemberEdit};
 
 use super::{Formation, Inputs, Rollout};
@@ -42,7 +43,7 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation, rollout: &Rollout
     let serving = observed.nodes.iter().filter(|(_, node)| node.state() == NodeState::Serving);
     (!moved.is_empty()).then(|| Rezoning {
         request: EditLayoutRequest {
-            expected_version: layout.version,
+            expected_version: ring_version(layout),
             edits: moved.iter().map(edit).collect(),
             ..EditLayoutRequest::default()
         },

@@ -78,8 +78,10 @@ fn buckets(buckets: &[BucketSpec]) -> Option<String> {
 
 /// The list of the Redis databases, if there are any. Their order in the spec replaces no pod.
 fn databases(databases: &[DatabaseSpec]) -> Option<String> {
-    let entry =
-        |database: &DatabaseSpec| format!("{} allow: [{}]}}", start_of_entry(database), database.allowed().join(", "));
+    let entry = |database: &DatabaseSpec| {
+        let expiry: String = database.default_expiry.iter().map(|time| format!(", default-expiry: {time}")).collect();
+        format!("{} allow: [{}]{expiry}}}", start_of_entry(database), database.allowed().join(", "))
+    };
     let mut entries: Vec<String> = databases.iter().map(entry).collect();
     entries.sort();
     (!entries.is_empty()).then(|| format!("[{}]", entries.join(", ")))

@@ -9,6 +9,7 @@ mod advice;
 mod aside;
 mod backup;
 mod buckets;
+mod cache;
 mod compose;
 mod damage;
 mod dashboard;

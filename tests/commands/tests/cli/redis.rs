@@ -23,7 +23,7 @@ const DATABASES: &str = "  redis:
 ";
 
 /// Sends commands to one node, each with its words apart by spaces, and returns the last reply.
-fn send(up: &Up, node: u16, commands: &[&str]) -> Reply {
+pub fn send(up: &Up, node: u16, commands: &[&str]) -> Reply {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let mut connection = Connection::open(&format!("127.0.0.1:{}", up.base_port + 10 * node + 5)).await;
         let mut last = Reply::Nil;

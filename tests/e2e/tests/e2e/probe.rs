@@ -20,16 +20,21 @@ pub struct Probe {
     forward: Child,
     /// kubectl prints a line for each connection, and would end if this pipe were closed.
     _lines: BufReader<ChildStdout>,
-    address: String,
+    pub address: String,
     token: String,
 }
 
 impl Probe {
     /// Opens the admin port of the node `ordinal`, with the token from the Secret.
     pub fn new(site: &TestCluster, ordinal: u32) -> Probe {
+        Probe::of_port(site, ordinal, ":7402")
+    }
+
+    /// The same for another port, of which only the address is of use.
+    pub fn of_port(site: &TestCluster, ordinal: u32, port: &str) -> Probe {
         let pod = format!("pod/{}-{ordinal}", site.cluster);
         let mut forward = Command::new("kubectl")
-            .args(["port-forward", "-n", &site.namespace, &pod, ":7402"])
+            .args(["port-forward", "-n", &site.namespace, &pod, port])
             .stdout(Stdio::piped())
             .spawn()
             .expect("kubectl port-forward");

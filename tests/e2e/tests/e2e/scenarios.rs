@@ -4,6 +4,7 @@ use crate::operator::Operator;
 
 mod backup;
 mod buckets;
+mod caches;
 mod changes;
 mod chaos;
 mod chart;
@@ -93,6 +94,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("regions in two namespaces: linked, cut and given up", regions::in_two_namespaces),
     ("the shop: no item is lost in a cut and two rollouts", shop::shopping),
     ("Django keeps its sessions in a rolling update", sessions::kept_in_a_rollout),
+    ("caches follow the spec", caches::follow_the_spec),
     ("members: scaling up and down under load", members::scaling),
     ("an export under load to S3, imported in another namespace", s3::exported_and_imported),
     ("rolling update and new settings under load", changes::rolling_update),

@@ -3,6 +3,7 @@
 //! members change, `MODE=reaping` those that reap within a run, `MODE=copies` those whose disks are copied,
 //! `MODE=maps` those with maps, `MODE=redis` those with Redis keys, and `MODE=regions` several that share a bucket.
 //! `MODE=sickness` keeps one node sick, and prints how long others need to take its jobs over.
+//! `MODE=room` runs regions that evict or reclaim.
 //! `make sim SCENE=NAME TRACE=1` plays one of the scripts.
 //! `DAMAGE=1` adds damaged records, hints and dedup records to the other modes, and `WATCHES=1` clients that watch.
 use std::env;
@@ -86,7 +87,13 @@ fn show_requests(counts: Counts) -> String {
         damage: _,
         watches: _,
         takeovers,
+        room: [judged, exact, evicted, reclaimed],
     } = counts;
+    if judged > 0 {
+        return format!(
+            "{judged} replies judged, {exact} of them exactly; {evicted} records evicted, {reclaimed} reclaimed; {layouts} changes of the layout; {left} members left, {lost} lost; {restored} backups restored"
+        );
+    }
     if takeovers != Takeovers::default() {
         return takeovers.to_string();
     }

@@ -107,4 +107,10 @@ pub enum Invariant {
     /// A node asks for a tick when it has work, and for none at once while it has none (`run/scenes/timers.rs`,
     /// `world/timers.rs`).
     WakesAreTimely,
+    /// Neither eviction nor reclaiming brings a replaced or deleted value back (`run/room/oracle.rs`).
+    ReplacedStaysGone,
+    /// A key goes only whole, and only by a horizon or by its expiry (`run/room/oracle.rs`).
+    OnlyOldKeysGo,
+    /// Caches come down to their targets, and expired values give up their room (`run/room.rs`).
+    RoomIsMade,
 }

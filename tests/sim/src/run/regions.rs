@@ -24,13 +24,13 @@ pub(super) mod scenes;
 mod steps;
 use clients::Clients;
 pub(super) use clients::Writer;
-pub(super) use ending::converge;
-use faults::WanFaults;
-use operator::Operator;
+pub(super) use ending::{converge, unsettled};
+pub(super) use faults::WanFaults;
+pub(super) use operator::Operator;
 pub(super) use steps::SCRIPTED;
 
 /// For how long clients and faults act.
-const ACT_MS: u64 = 4_000;
+pub(super) const ACT_MS: u64 = 4_000;
 
 /// Runs `seed` to its end, or to the first violation. Every fourth run has damage in any case, and each has a watcher.
 pub fn run(seed: u64, options: Options) -> Outcome {

@@ -3,7 +3,7 @@
 //! The scenes of maps, Redis keys and regions lie beside their runs.
 
 use super::stage::{Set, Stage};
-use super::{Options, Outcome, maps, redis, regions, sickness};
+use super::{Options, Outcome, maps, redis, regions, room, sickness};
 
 /// A name, the clusters at the beginning, and a script.
 pub(super) type Scene = (&'static str, Set, fn(&mut Stage));
@@ -33,6 +33,7 @@ fn all() -> impl Iterator<Item = &'static Scene> {
         regions::scenes::parted::SCENES,
         regions::scenes::levels::SCENES,
         regions::scenes::refills::SCENES,
+        room::scenes::SCENES,
     ];
     of_modes.chain(of_regions).chain([disks::SCENES, reaping::SCENES, timers::SCENES, writers::SCENES]).flatten()
 }

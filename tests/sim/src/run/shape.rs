@@ -186,6 +186,7 @@ impl Shape {
             delay_ms: pick([2, 10, 20, 40]),
             reap_after_ms: pick([10, 10, 60, 300]),
             pending_keys_max: pick([2, 4, 1_000, 1_000]) as usize,
+            keys_max: None,
             full_sync_interval_ms: pick([2_500, u64::MAX, u64::MAX, u64::MAX]),
         };
         let tuning = Tuning {
@@ -250,6 +251,7 @@ impl Shape {
                 regions: None,
                 is_scripted: false,
                 has_default_timers: false,
+                makes_room: false,
                 old_nodes: if rng.random_range(0..6) == 0 { rng.random_range(1..3) } else { 0 },
             },
             is_leader_mode: false,

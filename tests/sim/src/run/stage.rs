@@ -13,7 +13,7 @@ use driftkv_core::map::{self, Change, Content, Edit, Update};
 use super::churn::Churn;
 use super::maps::clients::{Wish, Writer};
 use super::maps::come_to_rest;
-use super::{begin, converge, end, regions, stale_copies};
+use super::{begin, converge, end, regions, room, stale_copies};
 use crate::invariants::Invariant;
 use crate::run::shape::Shape;
 use crate::run::{Options, Outcome};
@@ -50,6 +50,8 @@ pub enum Set {
     PlainFive,
     /// Linked regions, each with so many nodes and so many copies of each key.
     Regions(&'static [(u32, u32)]),
+    /// The same, but they evict and reclaim.
+    Room(&'static [(u32, u32)]),
 }
 
 /// A world with one map and one plain key. A Redis key or the plain key takes the place of the map in their scripts.
@@ -87,7 +89,7 @@ impl Stage {
         };
         let (world, (writer, shared)) = (begin(seed, shape, options), Default::default());
         let mut stage = Stage { world, map, plain, shared, shape, writer, token: 0 };
-        if let Set::Regions(sizes) = set {
+        if let Set::Regions(sizes) | Set::Room(sizes) = set {
             stage.start_regions(sizes);
         }
         stage.wait(300);
@@ -106,7 +108,7 @@ impl Stage {
             Set::Limited => config.limits.names_max = 2,
             Set::Led => (config.mode, config.sloppy) = (Mode::Leader, false),
             Set::PlainFive => (config.sloppy, config.limits.hint_bytes_max) = (false, 1),
-            Set::Three | Set::Four | Set::Usual | Set::PlainFour | Set::Regions(_) => {}
+            Set::Three | Set::Four | Set::Usual | Set::PlainFour | Set::Regions(_) | Set::Room(_) => {}
         }
         let maps = MapTuning {
             reap_after_ms: REAP_AFTER_MS,
@@ -125,6 +127,7 @@ impl Stage {
             Set::PlainFour => plain,
             Set::PlainFive => Tuning { reaps: false, ..plain },
             Set::Regions(_) => Tuning { tree_interval_ms: 300, regions: Some(regions::SCRIPTED), ..plain },
+            Set::Room(_) => Tuning { makes_room: true, ..Stage::shape(Set::Regions(&[]), serves_redis).tuning },
             _ => Tuning { maps: Some(maps), ..plain },
         };
         Shape { config, tuning, keys: 1, is_leader_mode: set == Set::Led, ..usual }
@@ -299,7 +302,9 @@ impl Stage {
     pub fn end(mut self) -> Outcome {
         self.world.recover();
         let mut churn = Churn::new(Shape { changes_members: true, ..self.shape });
-        if self.world.has_regions() {
+        if self.world.makes_room() {
+            room::come_to_rest(&mut self.world, |_| {});
+        } else if self.world.has_regions() {
             self.rest();
             regions::converge(&mut self.world, |_| {});
         } else if let Some(node) = self.world.facts().set_back {

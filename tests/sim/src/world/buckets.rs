@@ -12,6 +12,8 @@ use super::World;
 
 /// The bucket of nearly all keys, and the one that regions share.
 pub const BUCKET: &str = "b";
+/// The second bucket of the runs that make room.
+pub const UNSHARED: &str = "u";
 
 /// What differs in runs with maps.
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +72,12 @@ impl World {
     }
 
     pub(super) fn buckets(&self, node: usize) -> Buckets {
-        Buckets::new(vec![self.machines[node].bucket.clone()], &self.config(node)).expect("valid settings")
+        let mut buckets = vec![self.machines[node].bucket.clone()];
+        if let Some(keys_max) = self.tuning.regions.and_then(|tuning| tuning.keys_max) {
+            buckets.push(Bucket { name: UNSHARED.to_owned(), ..Bucket::default() });
+            buckets.iter_mut().for_each(|bucket| bucket.quota.keys_max = Some(keys_max));
+        }
+        Buckets::new(buckets, &self.config(node)).expect("valid settings")
     }
 
     /// The request comes first, then the bucket, then the cluster.

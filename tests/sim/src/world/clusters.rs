@@ -78,6 +78,9 @@ impl World {
     fn add_judge(&mut self, layout: Layout, config: ClusterConfig, region: Region) -> usize {
         let mut judge = Judge::new(layout, config, self.only);
         judge.is_reaping = self.tuning.reaps;
+        if self.tuning.makes_room {
+            judge.ignore_states();
+        }
         match self.tuning.maps.filter(|_| config.mode == Mode::Leaderless) {
             Some(maps) if maps.serves_redis => judge.watch_redis(),
             Some(maps) => judge.watch_values(if self.tuning.reaps { maps.reap_after_ms } else { u64::MAX }),

@@ -137,7 +137,7 @@ impl World {
         if commit > before {
             // Order: the oracles learn of attempts in the order in which they were made, and messages may skip some.
             judge.wrote_values(node, machine.disk.last_writes());
-            if self.has_regions() {
+            if self.has_region_oracle() {
                 self.show_commit(node);
             }
         }
@@ -180,7 +180,7 @@ impl World {
     /// These writes of a node now survive every crash.
     pub(super) fn synced(&mut self, node: usize, durable: &[Write]) {
         self.judge_of_mut(node).synced(node, durable);
-        if self.has_regions() {
+        if self.has_region_oracle() {
             self.show_synced(node, durable);
         }
     }
@@ -204,7 +204,7 @@ impl World {
                 Effect::Reply { token, outcome } => {
                     self.trace.note(self.now, || format!("client {token} hears n{node}: {}", trace::outcome(&outcome)));
                     self.judge_of_mut(node).replies(node, token, &outcome);
-                    if self.has_regions() {
+                    if self.has_region_oracle() {
                         self.oracle.replied(token, &outcome, &self.clusters[self.machines[node].cluster].judge.facts);
                     }
                     self.replies.push((token, outcome));

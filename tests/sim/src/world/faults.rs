@@ -118,6 +118,11 @@ impl World {
         self.trace.note(self.now, || format!("the clock of n{node} jumps {ms} ms"));
     }
 
+    /// Sets only the wall clock of a node, so far ahead of its other one. A restart forgets this.
+    pub fn set_wall_clock(&mut self, node: usize, ahead_ms: u64) {
+        self.machines[node].node.iter_mut().for_each(|running| running.set_wall_at_zero(ahead_ms));
+    }
+
     /// Stops the clock of a node.
     pub fn stop_clock(&mut self, node: usize) {
         let now = self.now;

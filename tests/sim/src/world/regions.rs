@@ -26,12 +26,23 @@ pub struct RegionTuning {
     pub pending_keys_max: usize,
     /// The time between two full syncs.
     pub full_sync_interval_ms: u64,
+    /// The quota of the shared bucket, and that of [`UNSHARED`](super::buckets::UNSHARED).
+    pub keys_max: Option<u64>,
 }
 
 impl World {
     /// Whether the run has regions.
     pub fn has_regions(&self) -> bool {
         self.tuning.regions.is_some()
+    }
+
+    pub(super) fn has_region_oracle(&self) -> bool {
+        self.has_regions() && !self.tuning.makes_room
+    }
+
+    /// Whether the run evicts or reclaims.
+    pub fn makes_room(&self) -> bool {
+        self.tuning.makes_room
     }
 
     /// The settings with which the nodes of all regions start next.

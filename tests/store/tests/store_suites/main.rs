@@ -3,6 +3,7 @@
 //! Not here: `decoders`, which measures the memory of its whole process.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
+mod caches;
 mod cluster;
 mod config;
 mod connections;

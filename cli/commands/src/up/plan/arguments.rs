@@ -76,5 +76,6 @@ pub fn arguments(spec: &KVClusterSpec, node: &NodePlan, listen: &str, listen_red
 
 fn declaration(database: &DatabaseSpec) -> String {
     let allow = if database.allow.is_empty() { "none".to_owned() } else { database.allowed().join("+") };
-    format!("{},bucket={},allow={allow}", database.number, database.bucket)
+    let expiry: String = database.default_expiry.iter().map(|time| format!(",default-expiry={time}")).collect();
+    format!("{},bucket={},allow={allow}{expiry}", database.number, database.bucket)
 }

@@ -43,6 +43,7 @@ impl Node {
             return self.rebalancing.plan_copies(store, &self.shared);
         };
         let partitions = (0..layout.partitions).map(PartitionId);
+        let renewed = (layout.renewed != before.renewed).then(|| partitions.clone().collect());
         let changed: BTreeSet<PartitionId> = partitions.filter(|p| layout.since(*p) != before.since(*p)).collect();
         let members = before.members.iter().map(|member| member.incarnation);
         let gone: Vec<Incarnation> = members.filter(|member| layout.member(*member).is_none()).collect();
@@ -55,7 +56,14 @@ impl Node {
             }
             self.plan_trees();
             self.rebalancing.plan_copies(store, &self.shared)?;
-            self.restart_requests(store, &changed)?;
+        }
+        if renewed.is_some() {
+            // A node that had the new rows first has ignored these questions.
+            self.listings.ask_again(&mut self.shared);
+            self.shared.other_members().into_iter().for_each(|member| self.rebalancing.lose_source(member));
+        }
+        if let Some(stale) = renewed.or(Some(changed)).filter(|stale| !stale.is_empty()) {
+            self.restart_requests(store, &stale)?;
         }
         for former in gone {
             Peers::forget(store, former);

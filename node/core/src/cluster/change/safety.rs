@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::base::feature::Feature;
 use crate::base::id::{Incarnation, PartitionId};
+use crate::base::store::Store;
 use crate::placement::layout::{Layout, Leader, Order, Slot};
 use crate::shared::Shared;
 
@@ -13,7 +14,13 @@ const NAMED_MAX: usize = 8;
 
 /// The layout that `order` asks for.
 /// Errors: a sentence for the operator.
-pub(crate) fn next_layout(shared: &Shared, layout: &Layout, order: &Order, at_ms: u64) -> Result<Layout, String> {
+pub(crate) fn next_layout(
+    store: &dyn Store,
+    shared: &Shared,
+    layout: &Layout,
+    order: &Order,
+    at_ms: u64,
+) -> Result<Layout, String> {
     if order.lost.contains(&shared.me()) {
         return Err("a node cannot declare itself lost; ask another member".to_owned());
     }
@@ -22,6 +29,7 @@ pub(crate) fn next_layout(shared: &Shared, layout: &Layout, order: &Order, at_ms
     if shared.hold.is_some() && !proposal.decides_like(layout) {
         return Err("the members cannot change while a backup holds them; wait, or release the hold".to_owned());
     }
+    super::caches::check(store, shared, layout, order)?;
     check_majority(shared, layout, &proposal)?;
     let lost: Vec<Incarnation> = order.lost.iter().copied().filter(|node| layout.member(*node).is_some()).collect();
     if !order.accepts_loss {

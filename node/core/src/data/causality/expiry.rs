@@ -36,6 +36,11 @@ impl State {
         self.siblings(wall_ms).len()
     }
 
+    /// Whether it has a value, a field or a count, even an expired one.
+    pub fn has_value(&self) -> bool {
+        self.dots().any(|(_, payload)| payload.value.is_some())
+    }
+
     fn siblings(&self, wall_ms: u64) -> Vec<&Payload> {
         let mut live: Vec<&Payload> = self.dots().map(|(_, p)| p).filter(|p| p.lives(wall_ms)).collect();
         // Dots come in their order, so the later one wins a tie.

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use super::decimal::Decimal;
 use super::draft::{Draft, Edit};
 use super::generation::Generation;
+use super::horizon::{birth_of, newest_birth};
 use super::view::View;
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Actor, Dot, Item, Part, Payload, State, Sum, Timestamp};
@@ -50,7 +51,7 @@ pub(super) fn apply(before: &State, view: &View, draft: &Draft, author: Author, 
     writing.write_baselines(&continued);
     let chosen = edits.has_chosen_expiry.then(|| draft.expires_ms().unwrap_or(u64::MAX));
     writing.write_expiries(&kept().map(|(_, (generation, _))| *generation).chain(joined).collect(), joined, chosen);
-    writing.finish()
+    writing.finish(draft.has_rivals)
 }
 
 /// A transaction that is being written.
@@ -147,12 +148,20 @@ impl Writing<'_> {
         outdated
     }
 
-    fn finish(mut self) -> Option<State> {
+    fn finish(mut self, has_rivals: bool) -> Option<State> {
         // A receipt alone is not worth a write, or a repeated delete would replace it for ever.
         let goes = |(dot, _, item): (Dot, &Payload, &Item)| !self.stays.contains(&dot) && item.part != Part::Receipt;
         if self.new.is_empty() {
             items(self.before).any(goes).then_some(())?;
-            self.mint(Bytes::new(), Part::Receipt, Bytes::new());
+        }
+        // An old item would not do as the witness of this birth, because a concurrent write may cover it.
+        let mut born = newest_birth(self.before).filter(|_| has_rivals);
+        if planted(Bug::ReceiptIgnoresState) {
+            born = born.min(Some(Timestamp::stored_after(0, self.author.wall_ms)));
+        }
+        if !self.new.iter().any(|(_, payload)| payload.item().and_then(birth_of) >= born) {
+            let name = born.map(|born| Bytes::copy_from_slice(&born.to_be_bytes()));
+            self.mint(name.unwrap_or_default(), Part::Receipt, Bytes::new());
         }
         let mut state = self.before.clone();
         state.retain(|dot, _| self.stays.contains(&dot));

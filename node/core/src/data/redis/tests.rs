@@ -88,6 +88,7 @@ impl Writer {
             key,
             user,
             limits: Limits::default(),
+            horizon: 0,
             interpreter: None,
             holder_without: &|_| self.is_beside_0_4_0.then(String::new),
         };

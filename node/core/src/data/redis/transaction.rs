@@ -11,12 +11,14 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::apply::apply;
 use super::commands::MEMORY_USAGE;
 use super::draft::Draft;
+use super::horizon::without_evicted;
 use super::{
     Allowance, Command, Frame, Interpreter, Interrupt, Invocation, Outcome, Script, Snapshot, Value, View, put_bytes,
 };
 use crate::base::codec::{Malformed, Reader};
 use crate::base::config::Limits;
 use crate::base::feature::Feature;
+use crate::base::planted::{Bug, planted};
 use crate::data::causality::State;
 use crate::data::map::Author;
 use crate::data::map::whole::LEADER;
@@ -65,6 +67,8 @@ pub(crate) struct Context<'a> {
     pub(crate) key: &'a Bytes,
     pub(crate) user: &'a Bytes,
     pub(crate) limits: Limits,
+    /// That of its bucket.
+    pub(crate) horizon: u64,
     pub(crate) interpreter: Option<Interpreter>,
     /// Says who holds the key without having a feature; `None` if all have it.
     pub(crate) holder_without: &'a dyn Fn(Feature) -> Option<String>,
@@ -294,15 +298,27 @@ impl Transaction {
             return Ok(Outcome::Aborted);
         }
         let mut draft = Draft::new(snapshot.value, snapshot.wall_ms, limits, false);
-        self.run(&mut draft, Context { key, user: &Bytes::new(), limits, interpreter: None, holder_without: &|_| None })
-            .map(Outcome::Ran)
+        self.run(
+            &mut draft,
+            Context { key, user: &Bytes::new(), limits, horizon: 0, interpreter: None, holder_without: &|_| None },
+        )
+        .map(Outcome::Ran)
     }
 
-    /// Runs it on `before`.
+    /// Runs it on `before`. If it leaves a new key without an expiry, that gets the one of its `author`.
     pub(crate) fn write(&self, before: &State, author: Author, context: Context) -> Result<Ran, Interrupt> {
-        let view = View::of(before, author.wall_ms);
+        let mut view = View::of(&without_evicted(before, context.horizon), author.wall_ms);
+        if !planted(Bug::BirthIgnoresHorizon) {
+            view.time = view.time.max(context.horizon);
+        }
         let mut draft = Draft::new(view.value.clone(), author.wall_ms, context.limits, author.actor != LEADER);
         let replies = self.run(&mut draft, context)?;
+        // A key that is renamed or imported brings its own expiry, or the lack of one.
+        let is_restored = matches!(self.steps.last(), Some(Step::Restore { .. }));
+        let is_new = !is_restored && (view.value.is_none() || draft.edits.is_cleared);
+        if is_new && draft.expires_ms().is_none() && author.expires_ms.is_some() {
+            draft.expire(author.expires_ms);
+        }
         let has_more =
             |measure: fn(&Value) -> usize| draft.value.as_ref().map(measure) > view.value.as_ref().map(measure);
         let has_grown = has_more(Value::size) || has_more(|value| value.fields.len());

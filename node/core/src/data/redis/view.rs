@@ -203,9 +203,9 @@ impl Parts {
 
 /// An item as people see it who look into a replica: with the name that clients know, and with its expiry.
 pub(crate) fn describe(view: &View, payload: &Payload) -> Payload {
-    let named = payload.item().and_then(|item| Some((item, Generation::split(&item.name)?)));
-    let Some((item, (generation, name))) = named.filter(|(item, _)| item.part != Part::Receipt) else {
-        return payload.clone();
+    let Some(item) = payload.item() else { return payload.clone() };
+    let Some((generation, name)) = Generation::split(&item.name).filter(|_| item.part != Part::Receipt) else {
+        return Payload { kind: Kind::Item(Arc::new(Item { name: Bytes::new(), ..*item })), ..payload.clone() };
     };
     let until_ms = if let Part::Expiry(own) = item.part { own.until_ms } else { view.expiry_of(generation).until_ms };
     Payload { expires_ms: expiry(until_ms), kind: Kind::Item(Arc::new(Item { name, ..*item })), ..payload.clone() }

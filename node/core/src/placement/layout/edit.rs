@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Duty, Joiner, Layout, LayoutError, MOVE_RATE_MIN, Member, Slot, check};
+use super::{CacheOrder, Duty, Joiner, Layout, LayoutError, MOVE_RATE_MIN, Member, Slot, check};
 use crate::base::config::Mode;
 use crate::base::id::{ClusterId, Incarnation};
 use crate::base::planted::{Bug, planted};
@@ -28,6 +28,8 @@ pub struct Order {
     pub regions_gone: Vec<ClusterId>,
     /// What the cluster declares about regions from now on.
     pub regions: Option<Declaration>,
+    /// The buckets whose targets change.
+    pub caches: BTreeMap<String, CacheOrder>,
 }
 
 impl From<Edit> for Order {
@@ -83,6 +85,7 @@ impl Layout {
         }
         order.edits.iter().try_for_each(|edit| next.edit(edit))?;
         next.edit_regions(order).map_err(LayoutError::Regions)?;
+        next.edit_caches(&order.caches).map_err(LayoutError::Caches)?;
         next.check_mode()?;
         next.members = check(self.partitions, self.replication_factor, next.members)?;
         next.check_ports(order)?;
@@ -97,10 +100,11 @@ impl Layout {
         Ok(next)
     }
 
-    /// Whether both layouts say the same, but for their versions and the steps that moves have taken.
+    /// Whether both layouts say the same, but for their versions, their horizons and the steps that moves have taken.
     pub fn decides_like(&self, other: &Layout) -> bool {
         (&self.members, &self.duties, self.leader, self.move_rate, &self.regions)
             == (&other.members, &other.duties, other.leader, other.move_rate, &other.regions)
+            && self.targets().eq(other.targets())
     }
 
     fn edit_regions(&mut self, order: &Order) -> Result<(), String> {

@@ -12,6 +12,7 @@
 //! Invariant: `decode` accepts exactly what `encode` writes for a layout that keeps every rule of
 //! `layout`.
 
+mod caches;
 mod moves;
 mod regions;
 
@@ -36,7 +37,8 @@ impl Layout {
     /// The canonical bytes.
     pub fn encode(&self) -> Bytes {
         let inner = if self.is_plain() { self.encode_plain() } else { self.encode_with_moves() };
-        if self.regions.is_empty() { inner } else { regions::encode(&inner, &self.regions) }
+        let inner = if self.regions.is_empty() { inner } else { regions::encode(&inner, &self.regions) };
+        if self.level == 0 { inner } else { caches::encode(&inner, self) }
     }
 
     /// The place of a member in `members`.
@@ -86,6 +88,10 @@ impl Layout {
 
     /// Reads a layout back. Checks every rule that a layout keeps, but not whether it is balanced.
     pub fn decode(bytes: Bytes) -> Result<Layout, Malformed> {
+        if bytes.first() == Some(&caches::FORMAT) { caches::decode(bytes) } else { Layout::decode_without_level(bytes) }
+    }
+
+    fn decode_without_level(bytes: Bytes) -> Result<Layout, Malformed> {
         if bytes.first() == Some(&regions::FORMAT) {
             regions::decode(bytes)
         } else {
@@ -148,6 +154,10 @@ impl Layout {
             move_rate: MOVE_RATE_DEFAULT,
             former: Vec::new(),
             regions: Regions::default(),
+            level: 0,
+            renewed: 0,
+            caches: BTreeMap::new(),
+            partner_caches: BTreeMap::new(),
             duties: BTreeMap::new(),
             slots,
             goal: Vec::new(),

@@ -6,6 +6,7 @@ use super::Reaping;
 use crate::base::feature::Feature;
 use crate::base::id::Incarnation;
 use crate::base::time::Time;
+use crate::repair::reclaim::Blocked;
 use crate::serve::admission::DiskAdmission;
 use crate::shared::Shared;
 use crate::shared::effect::{Blocker, ReapStatus};
@@ -25,6 +26,12 @@ impl Reaping {
     /// Whether a member keeps this region from reaping.
     pub(crate) fn is_blocked(&self) -> bool {
         !self.blockers.is_empty()
+    }
+
+    /// What keeps any keys from being reaped.
+    pub(crate) fn blocked(&self, shared: &Shared) -> Option<Blocked> {
+        let by_region = || (!self.deferred.blockers(shared).is_empty()).then_some(Blocked::ByRegion);
+        self.is_blocked().then_some(Blocked::ByMember).or_else(by_region)
     }
 
     /// The names of the first few such members, for other regions.

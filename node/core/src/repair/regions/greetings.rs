@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use super::partner::Partner;
-use super::{levels, redial, refill};
+use super::{caches, levels, redial, refill};
 use crate::base::config::REPLICAS_MAX;
 use crate::base::id::RegionId;
 use crate::base::time::Time;
@@ -78,6 +78,8 @@ impl Greetings {
         for (name, greeter) in self.of.iter_mut().filter(|(_, greeter)| greeter.greet_at <= now) {
             let partner = partners.values().find(|partner| partner.name == *name);
             let progress = progress(shared, name, partner, hints);
+            caches::confirm_horizons(shared, name, &progress);
+            let progress = caches::with_horizons(shared, name, progress);
             if let Some(link) = shared.links.of.get_mut(name) {
                 // Two full regions refuse each other's keys, and only reaping can end that. So it must not wait for them.
                 let is_catching_up = partner.is_some_and(|partner| partner.is_catching_up(now));
@@ -187,6 +189,7 @@ impl Greetings {
             syncs: refill::reasons_for(shared, from),
             predecessors: regions.gone.iter().map(|(_, it)| it.cluster).chain(shared.learned.predecessors()).collect(),
             reap_blockers: reaping.blocker_names(shared),
+            caches: caches::greeted(shared, caller),
         }))
     }
 
@@ -234,7 +237,7 @@ impl Greetings {
                 problem: problem(shared, name, link, partner).unwrap_or_default(),
                 silent_ms: link.answered_at.until(now),
                 round_trip_ms: link.round_trip_ms,
-                sending: progress(shared, name, partner, hints),
+                sending: caches::with_horizons(shared, name, progress(shared, name, partner, hints)),
                 receiving: reports.filter(|(_, age_ms)| *age_ms < shared.region_timeout_ms()).collect(),
                 states_sent: partner.map_or(0, |partner| partner.calls.states_sent),
                 state_bytes_sent: partner.map_or(0, |partner| partner.calls.state_bytes_sent),
@@ -290,6 +293,7 @@ fn progress(shared: &Shared, name: &str, partner: Option<&Partner>, hints: &Hint
     let buckets = shared.regions().into_iter().flat_map(|regions| regions.buckets_of(name));
     let quorums = buckets.filter_map(|bucket| shared.settings.buckets.get(bucket.as_bytes())?.write_quorum);
     let members = shared.layout.iter().flat_map(|layout| &layout.members);
+
     Progress {
         node: members
             .clone()
@@ -313,7 +317,8 @@ fn problem(shared: &Shared, name: &str, link: &Link, partner: Option<&Partner>) 
     if link.token.is_none() && reached + 1 < shared.majority_of_members() {
         return Some(format!("nothing is sent to {name} without a majority of this region's nodes; bring them back"));
     }
-    levels::problem(shared, name).or_else(|| shared.regions()?.obstacle(name, greeting)).or_else(|| {
+    let unlinkable = levels::problem(shared, name).or_else(|| caches::problem(shared, greeting));
+    unlinkable.or_else(|| shared.regions()?.obstacle(name, greeting)).or_else(|| {
         partner?.calls.problem(shared.now()).map(|why| format!("{name} has not taken some keys: {why:.400}"))
     })
 }

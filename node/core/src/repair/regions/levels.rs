@@ -11,12 +11,13 @@ use crate::shared::Shared;
 pub(super) const TOO_OLD: &str =
     "the bucket holds data that the release of this region would destroy; upgrade all nodes of this region";
 
-/// The greeting without the buckets for which its region is too old.
+/// The greeting without the buckets for which its region is too old, or which evict on only one side.
 pub(super) fn linkable(shared: &Shared, greeting: &Greeting) -> Greeting {
     let mut linkable = greeting.clone();
     linkable.buckets.retain(|bucket, _| {
         !shared.is_too_old_for(greeting.level, bucket.as_bytes()) || planted(Bug::OlderRegionLinked)
     });
+    linkable.buckets.retain(|bucket, _| !super::caches::forbids_link(shared, greeting, bucket));
     linkable
 }
 

@@ -53,7 +53,7 @@ impl IndexAdmission {
 
     /// Whether a state of a key that this node lacks fits. A delete always does if it covers something.
     pub(crate) fn takes_new(&self, state: &State) -> bool {
-        self.takes_keys() || (has_no_value(state) && !covers_nothing(state))
+        self.takes_keys() || (!state.has_value() && !covers_nothing(state))
     }
 
     /// Refuses a client's put of a new key if this index is full, or too many of those that could keep it.
@@ -86,11 +86,7 @@ impl IndexAdmission {
 
 /// Whether `state` has only tombstones that cover nothing. Without a leader, it changes no read of any replica.
 pub(crate) fn is_void(state: &State) -> bool {
-    has_no_value(state) && covers_nothing(state)
-}
-
-fn has_no_value(state: &State) -> bool {
-    state.dots().all(|(_, payload)| payload.value.is_none())
+    !state.has_value() && covers_nothing(state)
 }
 
 /// Whether it shows every event that it knows.

@@ -31,6 +31,7 @@ pub(super) fn check_put(shared: &Shared, minting: &Minting, put: &mut Put) -> Re
         put.w = shared.quorum_of("w", put.w, shared.settings.cluster.write_quorum)?;
         return Ok(Context::default());
     }
+    check_cache(shared, put)?;
     // A member of an earlier release could not read the forward.
     if !put.user.is_empty() && shared.member_without(Feature::UserQuotas).is_some() {
         put.user.clear();
@@ -50,6 +51,18 @@ pub(super) fn check_put(shared: &Shared, minting: &Minting, put: &mut Put) -> Re
     let context = context.map_err(|e| Failure::BadContext(e.0.to_owned()))?;
     check_context(shared, minting, &context).map_err(|why| Failure::BadContext(why.to_owned()))?;
     Ok(context)
+}
+
+/// Refuses what a cache could never evict.
+fn check_cache(shared: &Shared, put: &Put) -> Result<(), Failure> {
+    match shared.layout.as_ref().and_then(|layout| layout.cache_of(&put.key)) {
+        Some((bucket, cache)) if cache.target.is_set() && !put.key.is_redis() && put.write.bytes_added().is_some() => {
+            let why =
+                format!("the bucket {bucket} evicts, so it takes only Redis keys; use another one for values and maps");
+            Err(Failure::InvalidArgument(why))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The time to live of a put, with the default of its bucket or the cluster in place of none.

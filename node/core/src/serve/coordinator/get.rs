@@ -17,6 +17,7 @@
 
 mod ask;
 mod damage;
+mod reclaim;
 mod repair;
 mod reply;
 mod reserve;
@@ -50,8 +51,13 @@ use reserve::Reserve;
 /// Who needs the fold.
 #[derive(Debug)]
 enum Reader {
-    Client { token: u64, is_monotonic: bool },
+    Client {
+        token: u64,
+        is_monotonic: bool,
+    },
     Put(Box<PutStart>),
+    /// What has expired by this time is to be covered.
+    Reclaim(u64),
 }
 
 impl Reader {
@@ -59,6 +65,7 @@ impl Reader {
         match self {
             Reader::Client { token, .. } => Origin::Client(*token),
             Reader::Put(start) => start.origin,
+            Reader::Reclaim(_) => Origin::Own,
         }
     }
 }
@@ -398,7 +405,7 @@ impl Node {
         if matches!(op.phase, Phase::Asking) {
             op.count_idle(now, late_after_ms);
             if op.quorum.is_reached() && !op.lacks_owner(self.shared.me()) {
-                if matches!(op.reader, Reader::Put(_)) {
+                if !matches!(op.reader, Reader::Client { .. }) {
                     return self.end_fetch(id).map_or(Ok(()), |op| self.begin_put(store, *op));
                 }
                 if op.is_monotonic() {
@@ -436,6 +443,7 @@ impl Node {
                 start.is_read_strict = op.quorum.achieved().is_strict;
                 self.put_read(store, *start, &op.fold, op.evidence)
             }
+            Reader::Reclaim(expired_ms) => self.reclaim(store, &op.key, &op.fold, expired_ms),
             Reader::Client { .. } => Ok(()),
         }
     }
@@ -459,7 +467,7 @@ impl Node {
             Reader::Client { token, .. } if !matches!(op.phase, Phase::Answered) => {
                 self.shared.outbox.reply(Release::Now, token, Err(failure));
             }
-            Reader::Client { .. } => {}
+            Reader::Client { .. } | Reader::Reclaim(_) => {}
             // This node may know the put as a retry although the client has not said so.
             Reader::Put(start) if start.put.is_retry => {
                 self.shared.respond(start.origin, Release::Now, Err(failure.of_retry()))

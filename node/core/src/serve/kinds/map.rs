@@ -47,7 +47,7 @@ pub(super) fn author(
     provisional_clock: ProvisionalClock,
     began_ms: u64,
 ) -> Author {
-    let (update_hash, wall_ms) = (value_hash(put.write.bytes()), shared.wall_ms());
+    let (update_hash, wall_ms) = (value_hash(put.write.bytes()), shared.wall_ms_for(&put.key));
     let (request, is_retry, expires_ms) = (put.request, put.is_retry, put.expires_ms(wall_ms));
     Author {
         actor,

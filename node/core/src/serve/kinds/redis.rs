@@ -16,7 +16,7 @@ use crate::data::applied::value_hash;
 use crate::data::causality::{Actor, Payload, State};
 use crate::data::map::{ProvisionalClock, whole as whole_map};
 use crate::data::record::Record;
-use crate::data::redis::{Context, EncodedTransaction, Outcome, Ran, Step, Transaction, read, whole};
+use crate::data::redis::{Context, EncodedTransaction, Outcome, Ran, Step, Transaction, read, whole, without_evicted};
 use crate::serve::cost::{Cost, SpaceFor};
 use crate::serve::quotas::Growth;
 use crate::serve::replica::Replica;
@@ -55,7 +55,11 @@ pub(super) fn compute(
     record: &Record,
 ) -> Result<Computed<Change>, Failure> {
     let (transaction, before) = (decode(transaction)?, &record.state);
-    if transaction.watched.is_some_and(|version| version != read(before, false, replica.shared.wall_ms()).version) {
+    let shown = || without_evicted(before, replica.shared.horizon_of(&put.key));
+    if transaction
+        .watched
+        .is_some_and(|version| version != read(&shown(), false, replica.shared.wall_ms_for(&put.key)).version)
+    {
         return Ok(aborted());
     }
     let actor = replica.minting.actor_for(&put.key, record, false);
@@ -109,12 +113,13 @@ fn run(
     actor: Actor,
 ) -> Result<Computed<State>, Failure> {
     let shared = &*replica.shared;
-    let author = author(shared, put, actor, ProvisionalClock::default(), shared.wall_ms());
+    let author = author(shared, put, actor, ProvisionalClock::default(), shared.write_time_ms(&put.key));
     let limits = shared.settings.cluster.limits;
     let context = Context {
         key: put.key.key(),
         user: &put.user,
         limits,
+        horizon: shared.horizon_of(&put.key),
         interpreter: shared.settings.interpreter,
         holder_without: &|feature| holder_without(shared, &put.key, feature),
     };

@@ -157,6 +157,12 @@ impl<'a> Replica<'a> {
         record.own_epoch = own_epoch;
         let covered = record.state.covered_by_merge(incoming);
         let is_changed = record.state.merge(incoming);
+        if self.shared.may_evict(key, &record.state) {
+            if is_present {
+                self.evict(key, hash, &record.state);
+            }
+            return Ok(Local { record: Record { own_epoch: None, ..record }, hash: 0, is_present: false });
+        }
         if self.shared.leader().is_none() {
             self.covered.remember(self.store, key, covered.iter().map(|(dot, put)| (*dot, put)), &record.state);
         }
@@ -172,6 +178,14 @@ impl<'a> Replica<'a> {
                 .for_each(|observer| observer.on_region_behind(self.shared, key, id, from, is_changed));
         }
         Ok(Local { record, hash, is_present: is_present || is_saved })
+    }
+
+    /// Drops the record with this hash, because its state lies behind the horizon.
+    pub(crate) fn evict(&mut self, key: &Key, hash: u64, state: &State) {
+        let cause = std::mem::replace(&mut self.cause, Cause::Local);
+        self.save(key, hash, &Record::default());
+        self.cause = cause;
+        self.shared.cache_activity(key).into_iter().for_each(|cache| cache.evicted += u64::from(state.has_value()));
     }
 
     /// Cancels the provisional increments of a map that are resolved, and returns whether there were

@@ -8,6 +8,7 @@ use crate::data::causality::{Payload, State};
 use crate::data::map::{self, Entry};
 use crate::data::redis;
 use crate::data::winner;
+use crate::placement::layout::Target;
 
 /// A time in which a node deletes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -187,4 +188,23 @@ pub struct DamagedKey {
     pub is_lost: bool,
     /// The readers that have not answered.
     pub waits_for: Vec<Incarnation>,
+}
+
+/// A bucket that evicts, as one node sees it. Sizes are estimates for the whole cluster, and counts begin with the process.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct CacheStatus {
+    pub bucket: String,
+    pub target: Target,
+    pub keys: u64,
+    pub bytes: u64,
+    /// The keys that this node has dropped.
+    pub evicted: u64,
+    /// The reads that this node has coordinated.
+    pub hits: u64,
+    pub misses: u64,
+    /// How old the oldest keys can be; `None` before the first eviction.
+    pub age_ms: Option<u64>,
+    /// Why it may grow beyond its target, and what to do. It is usually empty.
+    pub problem: String,
 }

@@ -41,6 +41,8 @@ pub enum Event {
     MapCompacted,
     /// The pause of a busy map has ended before its round.
     MapCompactionFailed,
+    /// The expired values of a key were covered, because room is short while reaping is blocked.
+    Reclaimed,
     /// A key was saved that is near the limit of this name. It is reported at most once a minute.
     KeyNearLimit(&'static str),
     /// A message of this peer was refused because it is older than a round of reaping.
@@ -91,6 +93,7 @@ impl Event {
             Event::ProvisionalsSettled(_) => "maps_settled",
             Event::MapCompacted => "tallies_combined",
             Event::MapCompactionFailed => "tidyings_failed",
+            Event::Reclaimed => "keys_reclaimed",
             Event::KeyNearLimit(_) => "key_size_warnings",
             Event::WatchNotified => "watch_notifications",
             Event::RecordHealed => "records_healed",

@@ -55,9 +55,7 @@ pub enum Failure {
     )]
     IndexFull { node: String, bytes_max: u64 },
     /// The text says which limit of which bucket or user.
-    #[error(
-        "quota exceeded: {0}; delete keys, or have the limit raised. Expired keys count until all nodes have reaped them"
-    )]
+    #[error("quota exceeded: {0}; delete keys, or have the limit raised. Expired keys count for about reapAfter")]
     QuotaExceeded(String),
     #[error("an earlier write with this request id wrote something else; a new write needs a new id")]
     RequestIdReused,

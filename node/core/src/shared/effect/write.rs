@@ -100,7 +100,7 @@ impl Put {
 
     /// The put that runs `transaction` on the Redis key `key`.
     pub fn of_transaction(key: Key, transaction: &Transaction, request: RequestId) -> Put {
-        // Limiters set their window only where they find no time to live, so there is no default.
+        // Limiters set their window only where they find no time to live, so the defaults of buckets do not apply.
         Put { ttl_ms: Some(0), ..Put::new(key, Write::Transaction(EncodedTransaction(transaction.encode())), request) }
     }
 

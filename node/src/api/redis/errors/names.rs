@@ -56,7 +56,7 @@ const PHRASES: &[(&str, Reason, &str)] = &[
     ("(limits.keyBytesMax)", Limit, "keyBytesMax"),
     ("(limits.valueBytesMax)", Limit, "valueBytesMax"),
     ("(limits.namesMax)", Limit, "namesMax"),
-    ("Expired keys count until", Limit, "quota"),
+    ("have the limit raised. Expired keys count", Limit, "quota"),
     ("has no memory left for new keys", Limit, "index"),
     ("bytes left, and this write needs", Limit, "disk"),
     ("the disks of too many nodes", Limit, "disk"),

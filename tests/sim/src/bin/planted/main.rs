@@ -37,7 +37,8 @@ impl Runs {
 
 fn all() -> impl Iterator<Item = (Bug, Invariant, Runs)> {
     let of = |mode| Options { mode, ..Options::default() };
-    let lists: [(&[(Bug, Invariant)], Options); 10] = [
+    let lists: [(&[(Bug, Invariant)], Options); 11] = [
+        (seeded::ROOM, of(Mode::Room)),
         (seeded::REAPING, of(Mode::Reaping)),
         (seeded::MOVING, of(Mode::Members)),
         (seeded::COPYING, of(Mode::Copies)),

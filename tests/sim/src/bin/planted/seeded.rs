@@ -4,6 +4,14 @@ use driftkv_core::planted::Bug;
 use driftkv_sim::invariants::Invariant;
 use driftkv_sim::run::Mode;
 
+/// Those in runs that make room.
+pub const ROOM: &[(Bug, Invariant)] = &[
+    (Bug::EvictsAnyRecord, Invariant::OnlyOldKeysGo),
+    (Bug::ReadsIgnoreHorizon, Invariant::ReplacedStaysGone),
+    (Bug::EvictsByTimeOfField, Invariant::OnlyOldKeysGo),
+    (Bug::RemovesHaveNoTime, Invariant::ReplacedStaysGone),
+];
+
 /// The bugs, each with the invariant that catches it.
 pub const PLANTED: &[(Bug, Invariant)] = &[
     (Bug::EffectBeforeSync, Invariant::NothingUnsyncedShows),

@@ -50,7 +50,8 @@ pub fn unconverged(world: &World) -> Option<Broken> {
     converge::unconverged(world, || world.wanted().into_iter().find_map(|it| unsettled(world, it)).or_else(of_shared))
 }
 
-fn unsettled(world: &World, cluster: usize) -> Option<Broken> {
+/// What has not come to rest of the links and backlogs of a cluster, if anything.
+pub fn unsettled(world: &World, cluster: usize) -> Option<Broken> {
     let (layout, members, wanted) = (world.layout(cluster), world.members_of(cluster), world.wanted());
     if members.iter().any(|node| world.layout_version(*node) != Some(layout.version)) {
         return Some((Invariant::MovesEnd, format!("cluster {cluster} stays before {}", trace::layout(layout))));

@@ -12,8 +12,13 @@ use crate::world::regions::RegionTuning;
 use crate::world::wan::Held;
 
 /// The settings with which the regions of a script begin.
-pub const SCRIPTED: RegionTuning =
-    RegionTuning { delay_ms: 10, reap_after_ms: 10, pending_keys_max: 1_000, full_sync_interval_ms: u64::MAX };
+pub const SCRIPTED: RegionTuning = RegionTuning {
+    delay_ms: 10,
+    reap_after_ms: 10,
+    pending_keys_max: 1_000,
+    full_sync_interval_ms: u64::MAX,
+    keys_max: None,
+};
 
 impl Stage {
     /// Starts regions of these sizes, and links them.

@@ -67,15 +67,35 @@ async fn an_older_region_shares_plain_values_but_no_bucket_with_fractions() {
     upgrade_node(&mut us, 0).await;
     replies(&us, &GET, "0.5").await;
 
-    assert!(us.nodes[0].stop().success());
-    start_as(&mut us, 0, Some(released("driftkv-node"))).await;
-    status_says(&eu, "in the bucket redis, so that is not exchanged").await;
-    assert_eq!(ask(&us, &["INCR", "hits"]).await, "1");
-    status_says(&us, "upgrade all nodes of this region").await;
-    a_plain_value_crosses(&us, &eu, "second").await;
-    assert_eq!(ask(&eu, &["EXISTS", "hits"]).await, "0");
-    upgrade_node(&mut us, 0).await;
-    replies(&eu, &["GET", "hits"], "1").await;
+    cannot_go_back(&mut us, 0).await;
+    replies(&us, &GET, "0.5").await;
+}
+
+async fn cannot_go_back(cluster: &mut Cluster, index: usize) {
+    status_says(cluster, "release 0.4.0 can no longer open this data").await;
+    let node = &mut cluster.nodes[index];
+    assert!(node.stop().success());
+    node.program = Some(released("driftkv-node"));
+    node.start();
+    assert!(!node.ended(SOON).success());
+    assert!(node.log().contains("a newer release of driftkv wrote it"), "{}", node.log());
+    start_as(cluster, index, None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of release 0.4.0: make test T=rolling"]
+async fn the_way_back_ends_with_the_first_cache_and_not_with_the_upgrade() {
+    let mut cluster = Cluster::start(old(alone())).await;
+    upgrade_node(&mut cluster, 0).await;
+    assert_eq!(ask(&cluster, &["HSET", "h", "a", "1", "b", "2"]).await, "2");
+    assert_eq!(ask(&cluster, &["HDEL", "h", "a"]).await, "1");
+    status_says(&cluster, "release 0.4.0 can still open this data").await;
+    assert!(cluster.nodes[0].stop().success());
+    start_as(&mut cluster, 0, Some(released("driftkv-node"))).await;
+    assert_eq!(ask(&cluster, &["HLEN", "h"]).await, "1");
+    upgrade_node(&mut cluster, 0).await;
+    run(&binaries::program("driftkv"), &cluster, &["cache", "set", "pages", "--keys", "10"]);
+    cannot_go_back(&mut cluster, 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -83,9 +103,8 @@ async fn an_older_region_shares_plain_values_but_no_bucket_with_fractions() {
 async fn a_member_that_goes_back_after_a_fraction_is_refused_until_it_is_upgraded() {
     let mut cluster = Cluster::start(Shape::of(3).with_redis(&[DATABASE])).await;
     cluster.all_reach_each_other().await;
-    replies(&cluster, &ADD, "0.5").await;
-    cluster.replicas_identical().await;
     assert!(cluster.nodes[2].stop().success());
+    assert_eq!(ask(&cluster, &ADD).await, "0.5");
     cluster.nodes[2].program = Some(released("driftkv-node"));
     cluster.nodes[2].start();
     status_says(&cluster, "n2 is refused, because its older release would destroy data").await;
@@ -93,4 +112,6 @@ async fn a_member_that_goes_back_after_a_fraction_is_refused_until_it_is_upgrade
     assert_eq!(cluster.nodes[2].status().await.unwrap().state, "fencing");
     upgrade_node(&mut cluster, 2).await;
     replies(&cluster, &GET, "1").await;
+    cluster.replicas_identical().await;
+    cannot_go_back(&mut cluster, 2).await;
 }

@@ -14,6 +14,7 @@ use super::{Identity, Regions, Sharing, Stage};
 use crate::base::config::Limits;
 use crate::base::id::{ClusterId, RegionId};
 use crate::base::planted::{Bug, planted};
+use crate::placement::layout::Cache;
 
 /// What a region says about itself to another one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +45,8 @@ pub struct Greeting {
     pub predecessors: BTreeSet<ClusterId>,
     /// The names of some members that keep it from reaping.
     pub reap_blockers: Vec<String>,
+    /// Those of `buckets` that evict, or once did.
+    pub caches: BTreeMap<String, Cache>,
 }
 
 /// Both numbers only grow. A node that learns of a greater one begins full syncs to that region.

@@ -32,6 +32,7 @@ fn greeting(of: &Regions, to: &Regions) -> Greeting {
         syncs: SyncReasons::default(),
         predecessors: [].into(),
         reap_blockers: Vec::new(),
+        caches: Default::default(),
         buckets: of.greeted_buckets(&to.name),
     }
 }

@@ -86,7 +86,8 @@ impl Layout {
         }
         layout.goal = read_owners(r.rest())?.into_iter().map(|index| member(index.into())).collect::<Result<_, _>>()?;
         let is_right = (layout.goal.len() == layout.slots.len() || (layout.goal.is_empty() && moving == 0))
-            && (2..=layout.version).contains(&layout.decided)
+            && (1..=layout.version).contains(&layout.decided)
+            && layout.version > 1
             && layout.move_rate >= MOVE_RATE_MIN
             && layout.former.iter().all(|former| layout.member(former.incarnation).is_none())
             && layout.encode() == bytes;

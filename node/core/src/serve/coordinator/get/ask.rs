@@ -30,6 +30,7 @@ impl Node {
             Reader::Client { is_monotonic, .. } => {
                 !is_monotonic && (!op.is_watched() || planted(Bug::InterestAtAskedOnly))
             }
+            Reader::Reclaim(_) => false,
             // These two always read, so it must be cheap. A retry looks for its first attempt everywhere.
             Reader::Put(start) => {
                 (start.put.write.is_timed() || op.key.has_items()) && !start.put.is_retry && start.role == Role::Primary

@@ -5,13 +5,18 @@ use bytes::Bytes;
 use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::State;
+use crate::data::redis::{Outcome, without_evicted};
 use crate::serve::kinds;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Reply};
 
-pub(super) fn shown(shared: &Shared, key: &Key, fold: &State, achieved: Achieved) -> Reply {
-    let wall_ms = shared.wall_ms();
-    if let Some(reply) = kinds::reply_to_get(key, fold, false, wall_ms) {
+pub(super) fn shown(shared: &mut Shared, key: &Key, fold: &State, achieved: Achieved) -> Reply {
+    let wall_ms = shared.wall_ms_for(key);
+    if let Some(reply) = kinds::reply_to_get(key, &without_evicted(fold, shared.horizon_of(key)), false, wall_ms) {
+        if let (Reply::Redis { outcome: Outcome::Read(read), .. }, Some(cache)) = (&reply, shared.cache_activity(key)) {
+            cache.hits += u64::from(read.value.is_some());
+            cache.misses += u64::from(read.value.is_none());
+        }
         return reply.with_achieved(achieved);
     }
     let mut siblings = fold.live(wall_ms);

@@ -36,6 +36,11 @@ pub(super) fn merge(replica: &mut Replica, start: &PutStart) -> Result<Result<(S
     if is_too_new && !planted(Bug::NewerStateMerged) {
         return Ok(Err(Failure::InvalidArgument("a state needs a newer release on all its nodes".to_owned())));
     }
+    if let Err(failure) = replica.shared.check_level(&put.key, &incoming)
+        && !is_too_new
+    {
+        return Ok(Err(failure));
+    }
     replica.cause = Cause::Region { from: *from, hash: state_hash(encoded) };
     let Ok(local) = replica.load_for(&put.key, &incoming)? else { return Ok(Err(unsent(put).blaming_damage(true))) };
     let saved = save(replica, start, local, &incoming, ProvisionalClock::default())?;

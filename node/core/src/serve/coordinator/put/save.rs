@@ -54,7 +54,10 @@ pub(super) fn save(
     }
     let basis = Basis { context, held: &local.record.state, seen: if is_merged { &nothing } else { seen } };
     let attempt = Attempt { put, is_fallback: *role == Role::Fallback, began_ms: *began_ms, provisional_clock };
-    let computed = kinds::compute(replica, attempt, &local.record, basis);
+    let computed = kinds::compute(replica, attempt, &local.record, basis).and_then(|computed| match &computed.change {
+        Some(Change::Items { state, .. }) => replica.shared.check_level(&put.key, state).map(|()| computed),
+        _ => Ok(computed),
+    });
     let Computed { change, reply, .. } = match computed.and_then(|it| it.cost.admit(replica, put, basis).map(|_| it)) {
         Ok(computed) => computed,
         // The merged state may have its first attempt.

@@ -77,6 +77,8 @@ fn add_fraction(stage: &mut Stage, is_stored: bool) {
         has_state(stage) == is_stored,
         &format!("a fraction is stored: {is_stored}"),
     );
+    let is_recorded = stage.world.layout(0).level == Feature::FloatCounts.level();
+    stage.expect(Invariant::EveryMemberReadsIt, is_recorded == is_stored, "only a fraction ends the way back");
 }
 
 fn expect_refusal(stage: &mut Stage, effect: &str) {

@@ -1,0 +1,49 @@
+//! `driftkv cache`: sets the target of a bucket that evicts, or takes it away.
+//! Invariant: a command that is repeated changes nothing more.
+//! Not here: refusing a target that would delete too much, which the nodes do.
+
+use driftkv_admin::view::View;
+use driftkv_proto::v1::{CacheEdit, CacheTarget, EditLayoutRequest};
+
+use crate::args::cache::CacheCommand;
+use crate::endpoints::Endpoints;
+use crate::error::Failure;
+use crate::layout::order::propose;
+use crate::style::{self, bytes, count};
+
+/// Runs the command.
+pub async fn run(command: &CacheCommand) -> Result<(), Failure> {
+    let (CacheCommand::Set { bucket, connection, .. } | CacheCommand::Stop { bucket, connection }) = command;
+    let view = Endpoints::find(connection)?.view().await?;
+    let mut edit = CacheEdit { bucket: bucket.clone(), ..CacheEdit::default() };
+    if let CacheCommand::Set { keys, bytes, include_existing, .. } = *command {
+        edit.target = Some(CacheTarget { keys: keys.unwrap_or(0), bytes: bytes.unwrap_or(0) });
+        edit.include_existing = include_existing;
+    } else if view.layout.caches.iter().all(|cache| cache.bucket != *bucket) {
+        return Err(Failure::usage(format!("the bucket {} has never had a target", style::word(bucket.as_bytes())))
+            .hint("`driftkv status` lists the caches. Nothing was changed."));
+    }
+    style::print_text(&order(&view, edit).await?)
+}
+
+/// Has the members agree on `edit`. Returns a line that says what holds now.
+pub async fn order(view: &View, edit: CacheEdit) -> Result<String, Failure> {
+    let request = EditLayoutRequest { caches: vec![edit.clone()], ..EditLayoutRequest::default() };
+    // An earlier release would ignore the edit.
+    let preview = propose(view, EditLayoutRequest { dry_run: true, ..request.clone() }).await?.preview;
+    if preview.is_none_or(|layout| layout.caches.is_empty()) {
+        return Err(Failure::failed("a node runs an older release, which cannot evict")
+            .hint("Upgrade all nodes, and repeat this. Nothing was changed."));
+    }
+    propose(view, request).await?;
+    Ok(describe(&edit.bucket, edit.target) + "\n")
+}
+
+/// Says what a bucket with this target does.
+pub fn describe(bucket: &str, target: Option<CacheTarget>) -> String {
+    let bucket = style::word(bucket.as_bytes());
+    let Some(target) = target else { return format!("the bucket {bucket} no longer evicts") };
+    let limits =
+        [(target.keys > 0).then(|| count(target.keys, "key")), (target.bytes > 0).then(|| bytes(target.bytes))];
+    format!("the bucket {bucket} evicts above {}", Vec::from_iter(limits.into_iter().flatten()).join(" or "))
+}
