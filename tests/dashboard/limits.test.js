@@ -22,3 +22,13 @@ test("refusals and large keys show as in the status", async ({ cluster, tab, boa
   }
   await tab.photograph("limits");
 });
+
+test("a cache shows its size against its target", async ({ cluster, tab, board }) => {
+  await cluster.driftkv("cache", "set", "cache", "--keys=40", "--include-existing");
+  const socket = createConnection(cluster.basePort + 5, "127.0.0.1");
+  socket.write(`${Array.from({ length: 100 }, (_, key) => `SET k${key} v\nGET k${key}\n`).join("")}GET none\nQUIT\n`);
+  await text(socket);
+  await board.open("Buckets");
+  await shows(board.panel("Buckets"), /cache is a cache, with \d+ of 40 keys.*evicted.* of 101 reads have hit/s);
+  await tab.photograph("cache");
+});

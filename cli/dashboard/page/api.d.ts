@@ -107,12 +107,28 @@ export interface BucketSize {
 export interface BucketSizes {
   /** The 100 with the most bytes, the largest first. */
   buckets: BucketSize[];
+  caches: CacheFigures[];
   command: string;
   /** All other buckets together. */
   other: Size;
   /** Why the figures are an estimate. Empty: they are none. */
   reasons: string[];
   total: Size;
+}
+
+/** A bucket that evicts. Its counts begin with the starts of the nodes. */
+export interface CacheFigures {
+  /** After how many milliseconds keys now go, once some have. */
+  age: number | null;
+  evicted: number;
+  hits: number;
+  misses: number;
+  name: string;
+  /** Why it may grow beyond its target; usually empty. */
+  problem: string;
+  /** 0 is no limit. */
+  target: Size;
+  used: Size;
 }
 
 export interface Disk {

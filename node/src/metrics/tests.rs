@@ -184,7 +184,7 @@ fn names_follow_the_conventions_of_prometheus() {
         for unit in ["_ms", "_millis", "_micros", "_us", "_minutes", "_kib", "_mb", "_percent", "_count", "_gauge"] {
             assert!(!name.trim_end_matches("_total").ends_with(unit), "{name} has no base unit");
         }
-        let is_time = ["duration", "lag", "offset", "timestamp"].iter().any(|word| name.contains(word));
+        let is_time = ["_age_", "duration", "lag", "offset", "timestamp"].iter().any(|word| name.contains(word));
         assert_eq!(is_time, name.ends_with("_seconds"), "{name}");
     }
 }

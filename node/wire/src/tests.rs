@@ -295,7 +295,7 @@ fn unknown_numbers_and_wrong_lengths_are_refused() {
         refused(Wire::ReplicateRefused(v1::ReplicateRefused { op: 1, reason, ..Default::default() }));
         refused(Wire::FetchRefused(v1::FetchRefused { op: 1, reason, is_damaged: false }));
     }
-    refused(Wire::Replicate(v1::Replicate { purpose: 4, ..Default::default() }));
+    refused(Wire::Replicate(v1::Replicate { purpose: 5, ..Default::default() }));
     for length in [1, 15, 17] {
         refused(Wire::Fetch(v1::Fetch { request_id: vec![7; length].into(), ..Default::default() }));
     }

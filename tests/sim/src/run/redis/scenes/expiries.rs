@@ -127,6 +127,9 @@ fn an_upgrade_changes_no_stored_key(stage: &mut Stage) {
 fn decimal_increments_add_up(stage: &mut Stage) {
     // The oracle knows only whole numbers.
     stage.world.judge_mut().redis = None;
+    // The first fraction of a cluster needs a majority.
+    run(stage, LEFT, "INCRBYFLOAT 0.5");
+    stage.heal();
     let steps = [(LEFT, "INCRBYFLOAT 0.99"), (RIGHT, "INCRBYFLOAT 0.001")].repeat(100);
     split(stage, "SET 0.2", &steps, (CountedOnce, "string 99.3"));
     stage.wait_until("the counts are combined", |stage| {
