@@ -263,4 +263,5 @@ pub const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::UnknownWritersPileUp, Invariant::RecordsStaySmall, 26),
     (Bug::VoteForOtherVersion, Invariant::VotesAreOnDisk, 33),
     (Bug::WatchedKeyIgnored, Invariant::Linearizable, 15),
+    (Bug::EvictsByTimeOfField, Invariant::OnlyOldKeysGo, 42),
 ];
