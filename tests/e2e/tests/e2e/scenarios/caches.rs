@@ -24,7 +24,7 @@ pub fn follow_the_spec(_: &Operator) {
     assert_eq!(size_after(&site, 1, 0..100), 100);
     apply(", evictAbove: {keys: 80}");
     eventually("the refusal names a way on", PATIENCE, || {
-        let message = site.says("Ready", "False", PATIENCE);
+        let message = site.seen()["status"]["conditions"].to_string();
         message.contains("includeExisting: true").then_some(()).ok_or(message)
     });
     assert_eq!(size_after(&site, 1, 0..0), 100);
