@@ -40,11 +40,8 @@ impl Node {
                 reply
             }
             AdminRequest::Preview(order) => {
-                let proposal = self
-                    .shared
-                    .layout
-                    .as_ref()
-                    .map(|layout| change::next_layout(store, &self.shared, layout, &order, self.shared.wall_ms()));
+                let next = |layout| change::next_layout(store, &self.shared, layout, &order, self.shared.wall_ms());
+                let proposal = self.shared.layout.as_ref().map(next);
                 proposal.transpose().map_or_else(AdminReply::Refused, |it| AdminReply::Layout(it.map(Box::new)))
             }
             AdminRequest::Lead { .. } if self.shared.leader().is_none() => {

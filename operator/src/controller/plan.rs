@@ -283,13 +283,12 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
         return plan;
     }
     plan.requeue = regions::requeue(&plan.status).map_or(requeue, |again| again.min(requeue));
-    // The layout takes one change at a time.
-    plan.regions = regions.filter(|_| rezone.is_none());
     if let Some(step) = &caches {
         caches::mention(&mut plan.status, step);
         plan.requeue = plan.requeue.min(REFUSED);
     }
-    plan.caches = caches.filter(|_| rezone.is_none());
+    // The layout takes one change at a time.
+    [plan.regions, plan.caches] = [regions, caches].map(|step| step.filter(|_| rezone.is_none()));
     (plan.apply, plan.patch, plan.rezone) = (drift.apply, drift.patch, rezone);
     // Order: a pod that starts before its ServiceAccount and ConfigMap exist fails, and Kubernetes
     // retries it ever more rarely.

@@ -21,7 +21,7 @@ use crate::base::id::{Incarnation, Key, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
-use crate::data::applied::{self, AppliedPut};
+use crate::data::applied;
 use crate::data::causality::State;
 use crate::data::record::{Record, is_indexed, state_hash};
 use crate::node::Node;
@@ -67,7 +67,7 @@ impl Node {
             return Ok(Err(Refusal::Expired));
         }
         let (state, applied) = (State::decode(replicate.state.clone()), applied::decode(replicate.applied.clone()));
-        let (Ok(incoming), Ok(applied)) = (state, applied) else {
+        let (Ok(incoming), Ok(mut applied)) = (state, applied) else {
             return Ok(Err(Refusal::Malformed));
         };
         // The sender would delete its hint. If this disk then turned out to be rolled back, the
@@ -107,10 +107,7 @@ impl Node {
         }
         // A dedup record of a put that the state does not know proves nothing. It could even replace one
         // that proves something.
-        let applied: Vec<AppliedPut> = applied
-            .into_iter()
-            .filter(|put| incoming.knows(put.dot) || planted(Bug::DedupRecordWithoutItsDot))
-            .collect();
+        applied.retain(|put| incoming.knows(put.dot) || planted(Bug::DedupRecordWithoutItsDot));
         if self.shared.leader().is_some() {
             return replica!(self, store).keep_led(&replicate.key, local, &incoming, &applied).map(|_| Ok(()));
         }
