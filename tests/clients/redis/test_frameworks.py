@@ -94,7 +94,7 @@ def test_rails_fills_its_cache_ten_times_beside_sessions_while_a_node_is_away(
     with nodes(tmp_path, allow, buckets=buckets) as ports:
         first, second, third = (f"redis://127.0.0.1:{port}" for port in ports)
         django = command_of("Django's sessions", f"{second}/1", tmp_path)
-        rails = ["ruby", HERE / "apps/rails_fill.rb", first, str(10 * target)]
+        rails = ["ruby", str(HERE / "apps/rails_fill.rb"), first, str(10 * target)]
         Redis.from_url(third).set("deleted", "old")
         absent = node_pid(ports[2])
         os.kill(absent, signal.SIGSTOP)
