@@ -13,7 +13,7 @@
 //! `bootstrap` tell each of them where all are now (`driftkv_admin::settle`).
 
 pub mod advice;
-mod history;
+pub(crate) mod history;
 pub mod join;
 pub mod order;
 pub mod preview;

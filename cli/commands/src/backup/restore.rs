@@ -2,7 +2,7 @@
 //! Invariant: only the nodes that were named are asked. The addresses in the copied layout belong to the
 //! original cluster, which may still run.
 
-use driftkv_admin::caches::ring_version;
+use driftkv_admin::AdminEndpoint;
 use driftkv_admin::settle::{self, Candidate, SERVING_MAX};
 use driftkv_admin::view::has;
 use driftkv_admin::{self as admin, NodeState};
@@ -12,6 +12,7 @@ use crate::args::backup::RestoreArgs;
 use crate::bootstrap::Remote;
 use crate::endpoints::{Endpoints, unless_refused};
 use crate::error::{Exit, Failure};
+use crate::layout::history;
 use crate::layout::{join, named};
 use crate::style::{self, count, hex};
 
@@ -58,7 +59,7 @@ pub async fn restore<N: Candidate>(
         let request = RestoreRequest { members: members(nodes, statuses, &layout)?, accept_loss };
         admin::ask(&at[0], |mut client| async move { client.restore(request).await }).await?;
         layout = admin::layout(&at).await?;
-    } else if ring_version(&layout) < VERSION_LEAP {
+    } else if !was_restored(&layout, &at).await? {
         let id = hex(&layout.cluster_id);
         return Err(
             Failure::usage(format!("no node waits for a restore, and cluster {id} was never restored")).hint(START)
@@ -72,6 +73,14 @@ pub async fn restore<N: Candidate>(
         true => format!("restored cluster {id} with {size}"),
         false => format!("nothing waits for a restore; cluster {id} has {size}"),
     })
+}
+
+/// A cache raises the version too, so then the history must show the restore. Only that and a bootstrap have no time.
+async fn was_restored(layout: &Layout, at: &[AdminEndpoint]) -> Result<bool, Failure> {
+    if layout.caches.is_empty() {
+        return Ok(layout.version >= VERSION_LEAP);
+    }
+    Ok(history::read(at).await?.iter().any(|it| it.version >= VERSION_LEAP && it.proposed_at_ms == 0))
 }
 
 /// The nodes that have a place in `layout`: copies of its members, and empty nodes with the names of others.
