@@ -89,7 +89,7 @@ def test_the_threads_of_rails_share_one_cache(store: Store) -> None:
 def test_rails_fills_its_cache_ten_times_beside_sessions_while_a_node_is_away(
     tmp_path: Path,
 ) -> None:
-    target, allow = 1_000, {0: ALL_ALLOWANCES, 1: ["Conditions"]}
+    target, allow = 2_000, {0: ALL_ALLOWANCES, 1: ["Conditions"]}
     buckets = [{"name": "db0", "evictAbove": {"keys": target}}]
     with nodes(tmp_path, allow, buckets=buckets) as ports:
         first, second, third = (f"redis://127.0.0.1:{port}" for port in ports)

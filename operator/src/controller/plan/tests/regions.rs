@@ -289,7 +289,10 @@ fn a_restored_region_asks_to_be_replaced_and_not_its_partner() {
     layout(&mut world).regions_gone.push(gone);
     world.cluster.spec.restore_from = Some("monday".to_owned());
     let said = message(&world.plan(), SHARED);
-    assert!(said.contains("still runs, keep it") && !said.contains("us was given up"), "{said}");
+    assert!(
+        said.contains("If us ran before that restore and still runs, keep it") && !said.contains("us was given up"),
+        "{said}"
+    );
 }
 
 #[test]
