@@ -239,7 +239,7 @@ pub struct Handle {
     serving: watch::Receiver<bool>,
     admission: Admission,
     clients: Clients,
-    layout_version: Arc<AtomicU64>,
+    ring_version: Arc<AtomicU64>,
     health: watch::Sender<Health>,
     drain: Drain,
     liveness: Liveness,
@@ -253,7 +253,7 @@ pub struct Handle {
 pub struct Inbox {
     jobs: mpsc::Receiver<Job>,
     serving: watch::Sender<bool>,
-    layout_version: Arc<AtomicU64>,
+    ring_version: Arc<AtomicU64>,
     health: watch::Sender<Health>,
     drain: Drain,
     liveness: Liveness,
@@ -278,7 +278,7 @@ impl Handle {
             serving,
             admission: Admission::new(in_flight_max.min(JOBS_MAX - JOBS_FOR_PEERS)),
             clients: Clients::default(),
-            layout_version: Arc::default(),
+            ring_version: Arc::default(),
             health: watch::Sender::default(),
             drain: Drain::default(),
             liveness: Liveness::default(),
@@ -287,13 +287,13 @@ impl Handle {
             monitor: Monitor::default(),
             metrics: Metrics::default(),
         };
-        let Handle { layout_version, health, drain, liveness, syncing, volume, monitor, metrics, .. } = handle.clone();
+        let Handle { ring_version, health, drain, liveness, syncing, volume, monitor, metrics, .. } = handle.clone();
         (
             handle,
             Inbox {
                 jobs: inbox,
                 serving: state,
-                layout_version,
+                ring_version,
                 health,
                 drain,
                 liveness,
@@ -370,9 +370,9 @@ impl Handle {
         &self.metrics
     }
 
-    /// The version of the layout that the node goes by, or 0 without one.
-    pub fn layout_version(&self) -> u64 {
-        self.layout_version.load(Ordering::Relaxed)
+    /// The last version of the layout that did more than evict, or 0. Clients fetch the ring when it rises.
+    pub fn ring_version(&self) -> u64 {
+        self.ring_version.load(Ordering::Relaxed)
     }
 
     /// How well the node can work. This needs no answer of the engine.

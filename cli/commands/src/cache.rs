@@ -2,7 +2,9 @@
 //! Invariant: a command that is repeated changes nothing more.
 //! Not here: refusing a target that would delete too much, which the nodes do.
 
+use driftkv_admin::ask;
 use driftkv_admin::view::View;
+use driftkv_operator::spec::TARGET_REFUSED;
 use driftkv_proto::v1::{CacheEdit, CacheTarget, EditLayoutRequest};
 
 use crate::args::cache::CacheCommand;
@@ -29,14 +31,27 @@ pub async fn run(command: &CacheCommand) -> Result<(), Failure> {
 /// Has the members agree on `edit`. Returns a line that says what holds now.
 pub async fn order(view: &View, edit: CacheEdit) -> Result<String, Failure> {
     let request = EditLayoutRequest { caches: vec![edit.clone()], ..EditLayoutRequest::default() };
+    let dry_run = EditLayoutRequest { dry_run: true, ..request.clone() };
     // An earlier release would ignore the edit.
-    let preview = propose(view, EditLayoutRequest { dry_run: true, ..request.clone() }).await?.preview;
+    let preview = propose(view, dry_run.clone()).await?.preview;
     if preview.is_none_or(|layout| layout.caches.is_empty()) {
         return Err(Failure::failed("a node runs an older release, which cannot evict")
             .hint("Upgrade all nodes, and repeat this. Nothing was changed."));
     }
+    check_at_all_members(view, &dry_run).await?;
     propose(view, request).await?;
     Ok(describe(&edit.bucket, edit.target) + "\n")
+}
+
+/// Each member knows only its own partitions, so any of them may find that a target is a slip.
+async fn check_at_all_members(view: &View, dry_run: &EditLayoutRequest) -> Result<(), Failure> {
+    for (node, _) in view.serving().filter(|(_, status)| status.layout_version >= view.layout.decided) {
+        let preview = ask(node, |mut client| async move { client.edit_layout(dry_run.clone()).await }).await;
+        if let Some(refusal) = preview.err().map(Failure::from).filter(|it| it.message.contains(TARGET_REFUSED)) {
+            return Err(refusal);
+        }
+    }
+    Ok(())
 }
 
 /// Says what a bucket with this target does.

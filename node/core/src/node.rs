@@ -296,6 +296,11 @@ impl Node {
         self.shared.layout.as_ref()
     }
 
+    /// Its [`Layout::ring_version`], or 0.
+    pub fn ring_version(&self) -> u64 {
+        self.shared.ring_version
+    }
+
     /// What this node knows of the space on disks.
     pub fn admission(&self) -> &DiskAdmission {
         &self.admission

@@ -192,7 +192,7 @@ impl KvApi {
         let reply = self
             .submit_and_wait(Submission { name, pass: &mut call.pass, request, trace: call.trace, regions })
             .await?;
-        match answer::reply(reply, id, quorum, self.handle.layout_version()) {
+        match answer::reply(reply, id, quorum, self.handle.ring_version()) {
             Wire::Error(error) => Err(error.into()),
             reply => Ok(reply),
         }

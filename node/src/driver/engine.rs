@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use driftkv_core::effect::{AdminReply, Effect, Failure, Health, Input, RegionInput};
+use driftkv_core::effect::{AdminReply, Effect, Event, Failure, Health, Input, RegionInput};
 use driftkv_core::id::CommitNo;
 use driftkv_core::node::Node;
 use driftkv_core::quota::UserQuota;
@@ -98,7 +98,9 @@ pub struct Engine {
     clock: Clock,
     jobs: mpsc::Receiver<Job>,
     serving: watch::Sender<bool>,
-    layout_version: Arc<AtomicU64>,
+    ring_version: Arc<AtomicU64>,
+    /// That of the last layout in the log. A cache can make a new version each second, which is not worth a line.
+    logged_ring_version: u64,
     health: watch::Sender<Health>,
     drain: Drain,
     liveness: Liveness,
@@ -139,7 +141,7 @@ impl Engine {
     pub fn start(parts: Parts) -> Result<Engine, StoreError> {
         let Parts { node, store, mut syncer, clock, inbox, peers, regions, faults, spans, index_bytes_max, quotas } =
             parts;
-        let Inbox { jobs, serving, layout_version, health, drain, liveness, syncing, volume, monitor, metrics } = inbox;
+        let Inbox { jobs, serving, ring_version, health, drain, liveness, syncing, volume, monitor, metrics } = inbox;
         let no_thread = |error| StoreError(format!("cannot start the threads of the store: {error}"));
         let watchdog = Watchdog::start(liveness.clone(), syncing.clone()).map_err(no_thread)?;
         syncing.work();
@@ -156,7 +158,8 @@ impl Engine {
             clock,
             jobs,
             serving,
-            layout_version,
+            ring_version,
+            logged_ring_version: 0,
             health,
             drain,
             liveness,
@@ -411,9 +414,19 @@ impl Engine {
         }
     }
 
+    fn observe(&mut self, event: Event) {
+        self.metrics.event(&event);
+        let ring_version = self.node.ring_version();
+        let is_horizon = matches!(event, Event::LayoutAdopted(_))
+            && std::mem::replace(&mut self.logged_ring_version, ring_version) == ring_version;
+        if !is_horizon {
+            telemetry::event(event, |incarnation| self.peers.name(incarnation));
+        }
+    }
+
     fn deliver(&mut self, effects: Vec<Effect>) {
         // Order: this comes before the replies, which would otherwise name the version before their own.
-        self.layout_version.store(self.node.layout().map_or(0, |layout| layout.version), Ordering::Relaxed);
+        self.ring_version.store(self.node.ring_version(), Ordering::Relaxed);
         self.health.send_if_modified(|health| std::mem::replace(health, self.node.health()) != *health);
         self.drain.follow(self.node.should_drain(), self.node.is_leaving(), self.node.health());
         let now = Instant::now();
@@ -445,10 +458,7 @@ impl Engine {
                         drop(to.send(reply));
                     }
                 }
-                Effect::Observe(event) => {
-                    self.metrics.event(&event);
-                    telemetry::event(event, |incarnation| self.peers.name(incarnation));
-                }
+                Effect::Observe(event) => self.observe(event),
                 Effect::Region(effect) => self.regions.deliver(*effect),
                 Effect::Connect(layout) => {
                     self.peers.connect(&layout);

@@ -9,6 +9,7 @@ use kube::Client;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions, PropagationPolicy};
 use serde_json::json;
 
+use driftkv_config::buckets::TARGET_REFUSED;
 use driftkv_proto::ADMIN_PORT;
 use driftkv_proto::v1::EditLayoutRequest;
 
@@ -93,6 +94,10 @@ async fn order_caches(admin: &dyn NodeAdmin, plan: &mut Plan) -> Option<NewEvent
     let mut refusals = Vec::new();
     for edit in &request.caches {
         let one = EditLayoutRequest { caches: vec![edit.clone()], ..request.clone() };
+        if let Some(refusal) = find_slip(admin, &plan.cache_checkers, &one).await {
+            refusals.push(refusal);
+            continue;
+        }
         match admin.edit_layout(&at(&ip, ADMIN_PORT), one).await {
             Ok(reply) if reply.is_new => {
                 plan.requeue = MOVING;
@@ -105,6 +110,18 @@ async fn order_caches(admin: &dyn NodeAdmin, plan: &mut Plan) -> Option<NewEvent
         }
     }
     super::plan::caches::note_refusals(&mut plan.status, &message, &refusals);
+    None
+}
+
+/// Why one of these members would refuse a target for good.
+async fn find_slip(admin: &dyn NodeAdmin, ips: &[String], request: &EditLayoutRequest) -> Option<String> {
+    for ip in ips {
+        let preview =
+            admin.edit_layout(&at(ip, ADMIN_PORT), EditLayoutRequest { dry_run: true, ..request.clone() }).await;
+        if let Some(why) = preview.err().map(|error| error.to_string()).filter(|why| why.contains(TARGET_REFUSED)) {
+            return Some(why);
+        }
+    }
     None
 }
 

@@ -107,6 +107,8 @@ pub struct Plan {
     pub regions: Option<Step>,
     /// The same for the targets of caches.
     pub caches: Option<Step>,
+    /// The IPs of the members that preview those targets first.
+    pub cache_checkers: Vec<String>,
     /// The claims that should ask for more, each with the size.
     pub enlarge: Vec<(String, String)>,
     /// The next step towards volumes of another StorageClass.
@@ -285,6 +287,7 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
     plan.requeue = regions::requeue(&plan.status).map_or(requeue, |again| again.min(requeue));
     if let Some(step) = &caches {
         caches::mention(&mut plan.status, step);
+        plan.cache_checkers = caches::checkers(inputs);
         plan.requeue = plan.requeue.min(REFUSED);
     }
     // The layout takes one change at a time.
@@ -332,6 +335,7 @@ impl Plan {
             members: None,
             regions: None,
             caches: None,
+            cache_checkers: Vec::new(),
             enlarge: Vec::new(),
             migrate: None,
             rezone: None,

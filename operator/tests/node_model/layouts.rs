@@ -3,9 +3,10 @@
 //! Unlike real nodes, these do not pass on the first layout. So the tests see whether the operator
 //! finishes an interrupted bootstrap.
 
+use driftkv_operator::spec::TARGET_REFUSED;
 use driftkv_proto::v1::{
-    BackupHold, BootstrapReply, BootstrapRequest, Duty, EditLayoutReply, EditLayoutRequest, FormerMember, Health,
-    HoldRequest, Layout, Member, RestoreRequest, SlotMove,
+    BackupHold, BootstrapReply, BootstrapRequest, Cache, CacheEdit, Duty, EditLayoutReply, EditLayoutRequest,
+    FormerMember, Health, HoldRequest, Layout, Member, RestoreRequest, SlotMove,
 };
 
 use super::{Answer, Disk, NodeModel, ensure, regions, stem};
@@ -47,12 +48,21 @@ impl NodeModel {
         Ok(BootstrapReply { version: 1, was_adopted, ..BootstrapReply::default() })
     }
 
+    /// Each node holds the only keys of the bucket that has the name of its pod.
     pub(super) fn edit_layout(&mut self, pod: &str, request: &EditLayoutRequest) -> Answer<EditLayoutReply> {
         let old = self.layout(pod);
+        if !request.caches.is_empty() {
+            ensure(self.disk(pod).hold.is_none(), "a backup holds the members")?;
+            let is_slip = |edit: &CacheEdit| edit.bucket == pod && !edit.include_existing;
+            ensure(!request.caches.iter().any(is_slip), TARGET_REFUSED)?;
+        }
+        if request.dry_run {
+            return Ok(EditLayoutReply { preview: Some(edited(old, request)), ..EditLayoutReply::default() });
+        }
         ensure(old.version == request.expected_version, "another change came first")?;
         let layout = edited(old.clone(), request);
-        let is_change =
-            (&layout.members, &layout.leaving, &layout.regions) != (&old.members, &old.leaving, &old.regions);
+        let is_change = (&layout.members, &layout.leaving, &layout.regions, &layout.caches)
+            != (&old.members, &old.leaving, &old.regions, &old.caches);
         let mut lost = old.members.iter().filter(|member| request.lost.contains(&member.incarnation));
         let are_replaced = lost.all(|member| self.processes.contains_key(&member.name) && !self.is_up(member));
         let are_empty = request.newcomers.iter().all(|new| self.disk(&new.name).layout.is_none());
@@ -144,6 +154,10 @@ fn edited(mut layout: Layout, request: &EditLayoutRequest) -> Layout {
             layout.leaving.extend((edit.duty() == Duty::Leave).then_some(edit.incarnation));
             layout.slots_left = MOVE_STEPS;
         }
+    }
+    for CacheEdit { bucket, target, .. } in request.caches.clone() {
+        layout.caches.retain(|cache| cache.bucket != bucket);
+        layout.caches.push(Cache { bucket, target, horizon_ms: 0 });
     }
     layout.regions = request.regions.clone().or(layout.regions);
     dismiss(&mut layout, &request.lost, true);

@@ -107,6 +107,7 @@ pairs! {
     anything_can_interrupt_an_experiment: Experiment,
     anything_can_interrupt_a_new_database: Redis,
     anything_can_interrupt_linking: Link,
+    anything_can_interrupt_a_new_cache: Cache,
     anything_can_happen_beside_a_pending_pod: Pending,
     anything_can_happen_beside_a_crashing_pod: Crashing,
     anything_can_happen_beside_a_full_node: Full,

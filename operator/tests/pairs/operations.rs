@@ -28,6 +28,7 @@ pub enum Operation {
     Experiment,
     Redis,
     Link,
+    Cache,
     Pending,
     Crashing,
     Full,
@@ -40,6 +41,8 @@ pub enum Action {
     /// Lets one step pass.
     Wait,
     Spec(Value),
+    /// Adds a bucket to the spec, or replaces the one with that name.
+    Bucket(Value),
     /// Takes `security.mode` one step towards this one, because the CRD allows no leap.
     Mode(&'static str),
     ConsentToMove,
@@ -75,7 +78,7 @@ pub fn restored(world: &World, backup: &str, cluster: &str) -> Value {
 }
 
 impl Operation {
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Rollout,
         Self::Grow,
         Self::Shrink,
@@ -91,6 +94,7 @@ impl Operation {
         Self::Experiment,
         Self::Redis,
         Self::Link,
+        Self::Cache,
         Self::Pending,
         Self::Crashing,
         Self::Full,
@@ -108,7 +112,7 @@ impl Operation {
             Self::Rollout | Self::Experiment | Self::Pending | Self::Crashing | Self::Full | Self::CutOff => {
                 return None;
             }
-            Self::Grow | Self::Restore | Self::Redis => Outage::Scheduling,
+            Self::Grow | Self::Restore | Self::Redis | Self::Cache => Outage::Scheduling,
             Self::Shrink | Self::Link => Outage::Moves,
             Self::Replace | Self::Move => Outage::Provisioning,
             Self::Backup => of_snapshots(seed),
@@ -166,6 +170,10 @@ impl Operation {
                 set("redis", json!({"databases": ([&[new], old].concat())}))
             }
             Self::Link => link(),
+            Self::Cache => {
+                let cache = json!({"name": format!("pages-{label}"), "evictAbove": {"keys": 1_000}});
+                (vec![Action::Bucket(cache.clone())], vec![Action::Bucket(json!({"name": cache["name"]}))])
+            }
             Self::Pending | Self::Crashing | Self::Full | Self::CutOff => {
                 let sickness =
                     Sickness { pod: format!("{cluster}-{}", world.draw(label, 3)), kind: self, drains: !fails };
@@ -215,6 +223,10 @@ impl World {
         match action {
             Action::Wait => {}
             Action::Spec(spec) => self.merge(CLUSTERS, cluster, &json!({"spec": spec})),
+            Action::Bucket(bucket) => {
+                let others = list(&object["spec"]["buckets"]).iter().filter(|it| it["name"] != bucket["name"]);
+                self.perform(cluster, &Action::Spec(json!({"buckets": Vec::from_iter(others.chain([bucket]))})));
+            }
             Action::Mode(mode) => {
                 let is_near = [*mode, "Optional"].contains(&text(&object["spec"]["security"]["mode"]));
                 self.perform(

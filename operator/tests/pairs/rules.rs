@@ -146,9 +146,11 @@ impl World {
             let has = json!([
                 layout.members.len(),
                 object["spec"]["containers"][0]["image"],
-                claim["spec"]["storageClassName"]
+                claim["spec"]["storageClassName"],
+                layout.caches.iter().filter(|cache| cache.target.is_some()).count()
             ]);
-            (has != json!([spec["replicas"], spec["image"], spec["storage"]["className"]]))
+            let caches = list(&spec["buckets"]).iter().filter(|bucket| bucket["evictAbove"].is_object()).count();
+            (has != json!([spec["replicas"], spec["image"], spec["storage"]["className"], caches]))
                 .then(|| format!("{pod} has {has}"))
         })
     }

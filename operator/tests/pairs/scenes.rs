@@ -101,3 +101,17 @@ async fn a_user_returns_to_its_database_after_an_old_manifest_and_can_be_moved()
         assert_eq!(condition(&run.world().get(CLUSTERS, ORIGINAL).unwrap(), "Degraded")["reason"], reason);
     }
 }
+
+#[tokio::test]
+async fn a_target_is_refused_whichever_member_holds_the_keys() {
+    let mut run = secured().await;
+    for (done, bucket) in ["demo-0", "demo-1", "demo-2"].into_iter().enumerate() {
+        for has_consent in [false, true] {
+            let cache = json!({"name": bucket, "evictAbove": {"keys": 5, "includeExisting": has_consent}});
+            run.world().perform(ORIGINAL, &Action::Bucket(cache));
+            assert_eq!(run.rest().await, Ok(()));
+            let caches = run.world().nodes.disk(bucket).layout.as_ref().unwrap().caches.len();
+            assert_eq!(caches, done + usize::from(has_consent), "{bucket}");
+        }
+    }
+}

@@ -3,11 +3,13 @@
 
 use std::time::Duration;
 
+use driftkv_admin::settle::SERVING_MAX;
 use driftkv_admin::view::View;
 use driftkv_operator::spec::TARGET_REFUSED;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::plan::Plan;
+use crate::error::Failure;
 use crate::layout::progress::POLL;
 use crate::{cache, style};
 
@@ -15,6 +17,14 @@ use crate::{cache, style};
 const QUIET: Duration = Duration::from_secs(2);
 /// The time between two attempts after that.
 const PAUSE: Duration = Duration::from_secs(2);
+
+/// Like [`order`], for a caller that cannot go on before that is done.
+pub async fn order_or_fail(plan: &Plan) -> Result<(), Failure> {
+    timeout(SERVING_MAX, order(plan, |line| style::note(line.trim_end()))).await.map_err(|_| {
+        Failure::unavailable(format!("the nodes have not taken evictAbove within {} s", SERVING_MAX.as_secs()))
+            .hint("Remove the cause that is named above, or start without evictAbove.")
+    })
+}
 
 /// Orders the targets, and tries again until that is done. `say` gets lines with what changes, and why it waits.
 pub async fn order(plan: &Plan, say: fn(&str)) {

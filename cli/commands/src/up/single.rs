@@ -120,7 +120,7 @@ async fn serve(plan: &Plan, group: &mut Group, ports: &Ports) -> Result<(), Fail
 /// Makes the node a cluster, and waits until all its ports are open. The one for Redis clients opens last.
 async fn form(plan: &Plan, redis: Option<SocketAddr>) -> Result<(), Failure> {
     settle::settle(&plan.nodes, plan.fixed()).await?;
-    super::caches::order(plan, |line| style::note(line.trim_end())).await;
+    super::caches::order_or_fail(plan).await?;
     let Some(redis) = redis else { return Ok(()) };
     let (mut ticks, deadline) = (settle::poll_ticks(), Instant::now() + settle::LIVE_MAX);
     while let Err(error) = TcpStream::connect(redis).await {

@@ -351,8 +351,7 @@ impl Own {
         let mut group = Group::start(&plan, program);
         let formed = async {
             settle::settle(&plan.nodes, plan.fixed()).await?;
-            driftkv_commands::up::caches::order(&plan, |_| {}).await;
-            Ok::<_, Failure>(())
+            driftkv_commands::up::caches::order_or_fail(&plan).await
         };
         let settled = tokio::select! {
             settled = formed => settled,

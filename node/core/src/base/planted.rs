@@ -349,6 +349,7 @@ pub enum Bug {
     OwnTargetDecides, // A region evicts from a shared bucket whatever the other regions have declared.
     CacheLinkedToStore, // A bucket that has evicted is linked to a region in which it has no target.
     EvictedHintsStay, // A sweep leaves the hints alone.
+    HorizonEndsRound, // Each horizon cancels the open round of reaping.
     ReclaimsByOneClock, // Expired values are covered by the clock of one owner.
     ReclaimsWithoutRead, // An owner covers what has expired in its own record.
     ReclaimsWithoutNeed, // Expired values are covered although there is room.

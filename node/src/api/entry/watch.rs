@@ -48,8 +48,7 @@ impl KvApi {
                 break outcome?;
             }
         };
-        let read = match answer::reply(Arc::unwrap_or_clone(watched.reply), None, quorum, self.handle.layout_version())
-        {
+        let read = match answer::reply(Arc::unwrap_or_clone(watched.reply), None, quorum, self.handle.ring_version()) {
             Wire::Get(reply) => Read::Get(reply),
             Wire::Map(reply) => Read::Map(reply),
             Wire::Error(error) => return Err(error.into()),

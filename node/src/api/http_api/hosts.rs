@@ -58,10 +58,10 @@ impl Hosts {
 
     async fn is_of_member(&self, name: &str) -> bool {
         let known = || self.of_members.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_old = known().0 != self.handle.layout_version();
+        let is_old = known().0 != self.handle.ring_version();
         if is_old && let Some(AdminReply::Layout(Some(layout))) = self.handle.admin(AdminRequest::GetLayout).await {
             let hosts = layout.members.iter().map(|member| host(&member.client_address).to_ascii_lowercase());
-            *known() = (layout.version, hosts.collect());
+            *known() = (layout.ring_version(), hosts.collect());
         }
         is_among(name, &known().1)
     }

@@ -208,7 +208,7 @@ impl Session {
         let Caller { id, put, quorum, reply_bytes_max } = self.waiting.leave(slot)?;
         let reply = match outcome {
             Ok(reply) => {
-                SessionReply { id, reply: Some(answer::reply(reply, put, quorum, self.api.handle.layout_version())) }
+                SessionReply { id, reply: Some(answer::reply(reply, put, quorum, self.api.handle.ring_version())) }
             }
             Err(failure) => return Some(failed(id, &failure)),
         };

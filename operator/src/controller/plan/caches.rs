@@ -6,7 +6,7 @@
 use driftkv_config::buckets::TARGET_REFUSED;
 use driftkv_proto::v1::EditLayoutRequest;
 
-use super::members::{edit, hindrance};
+use super::members::{edit, hindrance, serving};
 use super::{Formation, Inputs, Step};
 use crate::controller::names::hex;
 use crate::controller::reason::Reason;
@@ -38,6 +38,13 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
             EditLayoutRequest { caches, ..Default::default() },
         ),
     })
+}
+
+/// Each member knows only its own partitions, so any of them may find that a target is a slip. Returns their IPs.
+pub(super) fn checkers(inputs: &Inputs<'_>) -> Vec<String> {
+    let decided = inputs.observed.layout.as_ref().map_or(0, |layout| layout.decided);
+    let current = serving(inputs).filter(|(_, node)| node.layout_version >= decided);
+    current.filter_map(|(ordinal, _)| inputs.ip(ordinal)).collect()
 }
 
 /// Adds the step to the condition Progressing, if that speaks of something else.

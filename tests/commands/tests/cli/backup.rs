@@ -15,7 +15,7 @@ use crate::transfer::{filled, import, records, sorted};
 const NODES: [&str; 3] = ["t-0", "t-1", "t-2"];
 
 /// Copies the directory of `up` node by node, with writes in between.
-fn snapshots(up: &Up) -> TempDir {
+pub fn snapshots(up: &Up) -> TempDir {
     let backup = tempfile::tempdir().unwrap();
     let save = |name: &str| copy(&up.directory.path().join(name), &backup.path().join(name));
     fs::create_dir(backup.path().join(".driftkv")).unwrap();

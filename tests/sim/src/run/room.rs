@@ -25,7 +25,7 @@ use crate::invariants::redis::model::transaction;
 use crate::invariants::values::Broken;
 use crate::world::World;
 use crate::world::buckets::{BUCKET, UNSHARED};
-use oracle::{Change, Oracle};
+use oracle::{COUNTER, Change, Oracle};
 
 mod oracle;
 pub(super) mod scenes;
@@ -126,10 +126,11 @@ impl Clients {
 
     fn choose_change(&self, world: &mut World, replaces: bool) -> Change {
         let ttl_ms = (!self.evicts || chance(world, 20)).then(|| [40, 150, 400, 9_000][world.rng.random_range(0..4)]);
-        match world.rng.random_range(0..if replaces { 1 } else { 6 }) {
+        match world.rng.random_range(0..if replaces { 1 } else { 7 }) {
             0 => Change::Replace(ttl_ms),
             1 | 2 => Change::Put(["a", "c"][world.rng.random_range(0..2)]),
             3 => Change::Remove("b"),
+            6 => Change::Increment,
             4 if self.evicts || chance(world, 30) => Change::Delete,
             _ => Change::Expire(ttl_ms.unwrap_or(9_000)),
         }
@@ -149,6 +150,7 @@ fn request(key: &Key, token: u64, change: Option<Change>) -> Request {
         Some(Change::Replace(Some(ms))) => format!("DEL; HSET a {token} b {token}; PEXPIRE {ms}"),
         Some(Change::Put(name)) => format!("HSET {name} {token}"),
         Some(Change::Remove(name)) => format!("HDEL {name}"),
+        Some(Change::Increment) => format!("HINCRBY {COUNTER} 1"),
         Some(Change::Delete) => "DEL".to_owned(),
         Some(Change::Expire(ms)) => format!("PEXPIRE {ms}"),
     };

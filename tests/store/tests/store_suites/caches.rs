@@ -1,6 +1,10 @@
 //! Caches evict, and expired values give up their quota, also while a node or a region is away.
+//!
+//! The writers wait whenever a cache is well above its target. With `CACHE_TENTH_SECONDS=60`, they write a tenth of the
+//! target each minute whatever its size, which must then stay within bounds. That takes 100 minutes.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use driftkv_harness::cluster::{Cluster, Shape, eventually};
 use driftkv_harness::page::Page;
@@ -38,12 +42,30 @@ async fn shrunk(cluster: &Cluster, node: usize) -> CacheStatus {
 
 /// Writes so many targets of new keys.
 async fn churn(cluster: &Cluster, targets: Range<u64>) {
+    if let Ok(seconds) = std::env::var("CACHE_TENTH_SECONDS") {
+        return churn_steadily(cluster, targets, Duration::from_secs(seconds.parse().unwrap())).await;
+    }
     for first in (targets.start * TARGET..targets.end * TARGET).step_by(100) {
         send(cluster, 0, first..first + 100, |key| format!("SET k{key} new")).await;
         if (first + 100) % TARGET == 0 {
             shrunk(cluster, 0).await;
         }
     }
+}
+
+async fn churn_steadily(cluster: &Cluster, targets: Range<u64>, tenth: Duration) {
+    let (mut ticks, mut sizes) = (tokio::time::interval(tenth * 10 / TARGET as u32), Vec::new());
+    for key in targets.start * TARGET..targets.end * TARGET {
+        ticks.tick().await;
+        send(cluster, 0, key..key + 1, |key| format!("SET k{key} new")).await;
+        let cache = eventually("the node reports", async || cluster.nodes[0].status().await?.caches.pop()).await;
+        if key >= (targets.start + 1) * TARGET {
+            assert!((TARGET * 8 / 10..TARGET * 13 / 10).contains(&cache.keys), "{cache:?}");
+            sizes.push(cache.keys);
+        }
+    }
+    sizes.sort_unstable();
+    println!("the cache had {} to {} records, and its target is {TARGET}", sizes[0], sizes[sizes.len() - 1]);
 }
 
 /// Replaces half of the first hundred keys, and deletes the others.
@@ -81,6 +103,8 @@ async fn ten_targets_are_written_while_a_node_is_down_and_it_revives_nothing() {
     assert!(cache.keys >= TARGET * 3 / 4 && cache.age_ms.is_some(), "{cache:?}");
     assert_eq!((cache.hits, cache.misses), (100, 100));
     assert!(Page::fetch(&cluster, 0).await.sum("driftkv_cache_evicted_keys_total", &[]) > 8.0 * TARGET as f64);
+    let adoptions = cluster.nodes[0].log().matches("layout adopted").count();
+    assert_eq!(adoptions, 2, "the bootstrap and the target are logged, and no horizon is");
     let mut redis = connect(&cluster, 0).await;
     for (database, policy) in [("0", "allkeys-fifo"), ("1", "noeviction")] {
         redis.call(&["SELECT", database]).await;

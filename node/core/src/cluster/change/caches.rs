@@ -1,5 +1,6 @@
 //! Refuses the orders about caches that look like slips, because eviction deletes data.
-//! This node takes its own partitions for a sample of the bucket.
+//! This node takes its own partitions for a sample of the bucket. A few keys may all lie elsewhere, so the command and
+//! the operator have each member preview a target first.
 
 use crate::base::buckets::TARGET_REFUSED;
 use crate::base::feature::Feature;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::pause::PAUSE_MS;
-use super::stamps::may_take;
+use super::stamps::{is_of_this_ring, may_take};
 use super::{Reaping, is_leaderless_map};
 use crate::base::feature::Feature;
 use crate::base::id::{Incarnation, Key, PartitionId};
@@ -204,8 +204,8 @@ fn is_reaped_alike(store: &dyn Store, shared: &Shared, key: &Key) -> Result<bool
 fn may_grant(shared: &Shared, mark: Mark) -> bool {
     // The stamps of such a member are not checked, and the first member may have heard from it since.
     let hears_unstamped = shared.other_members().into_iter().any(|member| shared.peer_lacks(member, Feature::Reaping));
-    let is_same_version = shared.layout.as_ref().is_some_and(|layout| layout.version == mark.version);
-    shared.hold.is_none() && !hears_unstamped && (is_same_version || planted(Bug::OtherVersionGrants))
+
+    shared.hold.is_none() && !hears_unstamped && (is_of_this_ring(shared, mark) || planted(Bug::OtherVersionGrants))
 }
 
 /// Whether this node reads the key, and stores another state of it than the one that was offered.

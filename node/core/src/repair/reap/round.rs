@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::regions::Plan;
+use super::stamps::is_of_this_ring;
 use super::{InUse, Reaping, reap_coordinator};
 use crate::base::feature::Feature;
 use crate::base::flow::transit_ms;
@@ -71,7 +72,7 @@ impl Rounds {
 impl Reaping {
     pub(crate) fn tick_round(&mut self, replica: &mut Replica, in_use: &InUse) -> Result<(), StoreError> {
         let (now, version) = (replica.shared.now(), replica.shared.layout.as_ref().map_or(0, |layout| layout.version));
-        self.rounds.open.take_if(|round| round.mark.version != version);
+        self.rounds.open.take_if(|round| !is_of_this_ring(replica.shared, round.mark));
         if self.rounds.open.is_none() {
             self.begin_round(replica, in_use, version)?;
         }

@@ -300,6 +300,14 @@ pub(super) fn may_take(shared: &Shared, mark: Mark) -> bool {
     mark.version <= shared.outbox.layout_version
 }
 
+/// Whether the layout of a mark has the members, owners and regions of this node's. Horizons may differ, because a
+/// cache can get one more often than a round ends.
+pub(super) fn is_of_this_ring(shared: &Shared, mark: Mark) -> bool {
+    let newest = shared.layout.as_ref().map_or(0, |layout| layout.version);
+    let oldest = if planted(Bug::HorizonEndsRound) { newest } else { shared.ring_version };
+    (oldest..=newest).contains(&mark.version)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -14,11 +14,15 @@ use driftkv_core::id::Key;
 use driftkv_core::redis::{self, Frame, Outcome, without_evicted};
 
 use crate::invariants::Invariant;
+use crate::invariants::redis::model::number;
 use crate::world::World;
 use crate::world::buckets::BUCKET;
 
 /// Names with their values. Each write has a value of its own, and the values of a plain key have no name.
 type Fields = BTreeSet<(Bytes, Bytes)>;
+
+/// The one field whose values repeat.
+pub const COUNTER: &str = "count";
 
 /// What a request writes. Times to live are in milliseconds.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +30,7 @@ pub enum Change {
     Replace(Option<u64>),
     Put(&'static str),
     Remove(&'static str),
+    Increment,
     Delete,
     Expire(u64),
 }
@@ -121,7 +126,8 @@ impl Oracle {
         let Some(change) = asked.change else { return };
         let before = shown.or_else(|| Some(model.as_ref()?.fields.clone())).unwrap_or_default();
         let after = change.apply(before.clone(), key, token);
-        self.replaced[asked.cluster].entry(key.clone()).or_default().extend(before.difference(&after).cloned());
+        let gone = before.difference(&after).filter(|(name, _)| name != COUNTER);
+        self.replaced[asked.cluster].entry(key.clone()).or_default().extend(gone.cloned());
         let Some(model) = model else { return };
         if before.is_empty() || matches!(change, Change::Replace(_)) {
             (model.born, model.lives_until_ms) = ((asked.at_ms, asked.horizon), u64::MAX);
@@ -174,6 +180,10 @@ impl Change {
             Change::Replace(_) if key.is_redis() => fields = [field("a"), field("b")].into(),
             Change::Replace(_) => fields = [field("")].into(),
             Change::Put(name) | Change::Remove(name) => fields.retain(|(known, _)| known != name),
+            Change::Increment => {
+                let old = fields.extract_if(.., |(name, _)| name == COUNTER).find_map(|(_, count)| number(&count));
+                fields.insert((COUNTER.into(), (old.unwrap_or(0) + 1).to_string().into()));
+            }
             Change::Delete => fields.clear(),
             Change::Expire(_) => {}
         }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use driftkv_core::effect::{Put, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::map::{self, Edit, Update};
-use driftkv_core::message::Message;
+use driftkv_core::message::{Message, Reap};
 
 use super::oracle::shown_in;
 use super::{KEYS, keys_at, targets};
@@ -28,6 +28,7 @@ scenes! {
     a_slow_clock_deletes_a_key_that_a_fast_one_has_written: Room(THREE),
     a_cache_has_a_node_whose_clock_is_a_year_ahead: Room(THREE),
     all_clocks_go_back_behind_the_horizon: Room(ONE),
+    horizons_come_more_often_than_a_round_of_reaping_ends: Room(THREE),
     a_delete_is_evicted_before_it_has_crossed: Room(ONE, ONE),
     another_region_has_no_target_and_then_a_larger_one: Room(ONE, ONE),
     a_cache_is_declared_with_a_region_that_keeps_its_keys: Room(ONE),
@@ -132,6 +133,20 @@ fn all_clocks_go_back_behind_the_horizon(stage: &mut Stage) {
     stage.wait(REST_MS);
     let is_in_order = !shows(stage, 0, 100) && shows(stage, 0, 97 + 3 * KEYS);
     stage.expect(OnlyOldKeysGo, is_in_order, "the cache still keeps its newest keys");
+}
+
+fn horizons_come_more_often_than_a_round_of_reaping_ends(stage: &mut Stage) {
+    declare(stage, 0, KEYS);
+    stage.world.lag(0, 600, |message| matches!(message, Message::Reap(Reap::Free { .. })));
+    let deleted = Key::new("lasting", "deleted");
+    stage.write(0, &Put::new(deleted.clone(), Write::value(None), RequestId(stage.token.into())));
+    let is_stored = |stage: &Stage| keys_at(&stage.world, 0).any(|key| key == deleted);
+    stage.expect(RoomIsMade, is_stored(stage), "the delete leaves a tombstone");
+    for number in 0..300 {
+        run(stage, 0, number, "SET value");
+        stage.wait(10);
+    }
+    stage.expect(RoomIsMade, !is_stored(stage), "the tombstone is reaped beside the cache");
 }
 
 fn a_delete_is_evicted_before_it_has_crossed(stage: &mut Stage) {

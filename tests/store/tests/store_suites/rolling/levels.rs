@@ -71,6 +71,25 @@ async fn an_older_region_shares_plain_values_but_no_bucket_with_fractions() {
     replies(&us, &GET, "0.5").await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of release 0.4.0: make test T=rolling"]
+async fn a_region_that_goes_back_before_its_first_fraction_exchanges_only_other_buckets() {
+    let (eu, mut us) = (Cluster::start(alone()).await, Cluster::start(alone()).await);
+    let _link = Link::declare_all([&eu, &us], &["b", "redis"]).await;
+    delivered([&eu, &us]).await;
+    assert!(us.nodes[0].stop().success());
+    replies(&eu, &ADD, "0.5").await;
+    start_as(&mut us, 0, Some(released("driftkv-node"))).await;
+    status_says(&eu, "in the bucket redis, so that is not exchanged").await;
+    assert_eq!(ask(&us, &["INCR", "hits"]).await, "1");
+    status_says(&us, "upgrade all nodes of this region").await;
+    a_plain_value_crosses(&us, &eu, "second").await;
+    assert_eq!(ask(&eu, &["EXISTS", "hits"]).await, "0");
+    upgrade_node(&mut us, 0).await;
+    replies(&eu, &["GET", "hits"], "1").await;
+    replies(&us, &GET, "0.5").await;
+}
+
 async fn cannot_go_back(cluster: &mut Cluster, index: usize) {
     status_says(cluster, "release 0.4.0 can no longer open this data").await;
     let node = &mut cluster.nodes[index];
