@@ -71,12 +71,15 @@ race: ## the same keys and values on driftkv, etcd, Cassandra and Valkey in turn
 	cargo build --release --locked -p driftkv-node -p driftkv-bench --features driftkv-bench/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-.PHONY: test-long-upgrades test-long-seeds test-long-rest
-test-long: test-long-upgrades test-long-rest test-long-seeds ## for hours, much more of what chance decides: seeds, storms, crashes of the log, mutated input, histories, pairs and faults of the operator; also the upgrades from release 0.3.0
+.PHONY: test-long-upgrades test-long-seeds test-long-caches test-long-rest
+test-long: test-long-upgrades test-long-rest test-long-seeds test-long-caches ## for hours, much more of what chance decides: seeds, storms, crashes of the log, mutated input, histories, pairs and faults of the operator; also the upgrades from release 0.3.0
 
 test-long-upgrades:
 	tests/run rolling_0_3_0
 	tests/e2e/run --released 0.3.0
+
+test-long-caches:
+	CACHE_TENTH_SECONDS=60 NEXTEST_PROFILE=long tests/run caches
 
 test-long-seeds:
 	SEEDS=20000 cargo run --locked --profile sim -p driftkv-sim --bin sim

@@ -14,7 +14,7 @@ jobs:
   # GitHub ends a job after six hours, so the parts of `make test-long` run side by side.
   test-long:
     uses: ./.github/workflows/as-root.yaml
-    with: {targets: '["test-long-upgrades", "test-long-seeds", "test-long-rest"]', minutes: 360}
+    with: {targets: '["test-long-upgrades", "test-long-seeds", "test-long-caches", "test-long-rest"]', minutes: 360}
 
   advisories:
     runs-on: ubuntu-24.04

@@ -11,6 +11,7 @@ use crate::args::cache::CacheCommand;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::layout::order::propose;
+use crate::program;
 use crate::style::{self, bytes, count};
 
 /// Runs the command.
@@ -25,7 +26,21 @@ pub async fn run(command: &CacheCommand) -> Result<(), Failure> {
         return Err(Failure::usage(format!("the bucket {} has never had a target", style::word(bucket.as_bytes())))
             .hint("`driftkv status` lists the caches. Nothing was changed."));
     }
-    style::print_text(&order(&view, edit).await?)
+    let is_idle = edit.target.is_some() && !has_database(&view, bucket);
+    style::print_text(&order(&view, edit).await?)?;
+    if is_idle {
+        let bucket = style::shell(bucket);
+        let undo = program::command(&format!("cache stop {bucket}"));
+        style::note(&style::one_line(&format!(
+            "warning: no Redis database uses {bucket}, which now takes only Redis keys. If that is a slip, run `{undo}`"
+        )));
+    }
+    Ok(())
+}
+
+fn has_database(view: &View, bucket: &str) -> bool {
+    let mut declared = view.members().filter_map(|(_, status)| status.settings.get("--redis-database"));
+    declared.any(|databases| databases.contains(&format!(",bucket={bucket},")))
 }
 
 /// Has the members agree on `edit`. Returns a line that says what holds now.

@@ -113,7 +113,8 @@ impl Node {
     /// All that this node holds of `key`. Asks no other node, and repairs nothing.
     pub(crate) fn inspect(&self, store: &dyn Store, key: &Key) -> Loaded<Inspected> {
         let (horizon, is_led) = (self.shared.horizon_of(key), self.shared.leader().is_some());
-        let held = |state: &State| Held::of(key, &without_evicted(state, horizon), is_led, self.shared.wall_ms());
+        let held =
+            |state: &State| Held::of(key, &without_evicted(state, horizon), is_led, self.shared.wall_ms_for(key));
         let local = match load(store, key)? {
             Ok(local) => local,
             Err(entry) => return Ok(Err(entry)),

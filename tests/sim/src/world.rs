@@ -115,6 +115,8 @@ pub struct World {
     pub rng: SmallRng,
     /// The answers to clients that have not been taken yet, with their tokens.
     pub replies: Vec<(u64, Result<Reply, Failure>)>,
+    /// The keys that listings have shown.
+    pub listed: Vec<Key>,
     /// The damaged keys that nodes have listed for operators, and that have not been taken yet.
     pub damage_lists: Vec<(usize, Vec<DamagedKey>)>,
     /// The key of each put that was sent.
@@ -179,6 +181,7 @@ impl World {
             now: Time(1),
             rng: SmallRng::seed_from_u64(seed),
             replies: Vec::new(),
+            listed: Vec::new(),
             damage_lists: Vec::new(),
             requests: BTreeMap::new(),
             watchers: Watchers::default(),

@@ -350,6 +350,7 @@ pub enum Bug {
     CacheLinkedToStore, // A bucket that has evicted is linked to a region in which it has no target.
     EvictedHintsStay, // A sweep leaves the hints alone.
     HorizonEndsRound, // Each horizon cancels the open round of reaping.
+    TargetGoesWithRegion, // A smaller target comes into force when the region with the larger one is given up.
     ReclaimsByOneClock, // Expired values are covered by the clock of one owner.
     ReclaimsWithoutRead, // An owner covers what has expired in its own record.
     ReclaimsWithoutNeed, // Expired values are covered although there is room.

@@ -329,7 +329,9 @@ impl Layout {
     /// The next version, with these regions. It was proposed at `at_ms`.
     pub(crate) fn with_regions(&self, regions: Regions, at_ms: u64) -> Result<Layout, LayoutError> {
         let version = self.version.checked_add(1).ok_or(LayoutError::VersionsExhausted(self.version))?;
-        Ok(Layout { version, decided: version, proposed_at_ms: at_ms, regions, ..self.clone() })
+        let mut next = Layout { version, decided: version, proposed_at_ms: at_ms, regions, ..self.clone() };
+        next.inherit_targets(self);
+        Ok(next)
     }
 
     /// An id for this region. A restore gives new incarnations, so no copy of the cluster gets the same one.

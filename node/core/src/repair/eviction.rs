@@ -202,13 +202,17 @@ fn choose_horizon(
     sample.sort_unstable();
     let (sampled_keys, sampled_bytes) = (sample.len() as u64, sample.iter().map(|(_, size)| size).sum::<u64>());
     let scaled = |whole: u64, part: u64, of: u64| (u128::from(whole) * u128::from(part) / u128::from(of.max(1))) as u64;
-    let mut kept_bytes = 0;
-    for (kept_keys, (born, size)) in (1..).zip(sample.iter().rev()) {
-        kept_bytes += size;
+    let (mut kept_keys, mut kept_bytes) = (0, 0);
+    // The keys of one batch may have one birth, and can then only go together.
+    for group in sample.chunk_by(|a, b| a.0 == b.0).rev() {
+        let Some((Some(born), _)) = group.first() else { break };
+        kept_keys += group.len() as u64;
+        kept_bytes += group.iter().map(|(_, size)| size).sum::<u64>();
         // One rare large value must not pass for most of the cache. A further horizon can always take more.
         let bytes = scaled(bytes, kept_bytes, sampled_bytes).min(scaled(bytes, kept_keys, sampled_keys));
-        if fill_of(scaled(keys, kept_keys, sampled_keys), bytes) > FILL_LEFT {
-            return born.map_or(0, |born| born.saturating_add(1));
+        let fill = fill_of(scaled(keys, kept_keys, sampled_keys), bytes);
+        if fill > FILL_LEFT {
+            return if group.len() > 1 && fill < 1.0 { *born } else { born.saturating_add(1) };
         }
     }
     0
@@ -269,5 +273,6 @@ mod tests {
         );
         assert_eq!(horizon(0, 16_000, |born| (Some(born), if born == 99 { 1 << 20 } else { 10 })), 30, "one is huge");
         assert_eq!(horizon(800, 0, |born| ((born < 50).then_some(born), 20)), 0, "half have no birth");
+        assert_eq!(horizon(800, 0, |born| (Some(born / 25), 20)), 1, "a batch stays if it fits the target");
     }
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::base::id::{Incarnation, PartitionId, position_between};
+use crate::base::id::{Incarnation, Key, PartitionId, position_between};
 use crate::base::store::{Pair, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::index::position_of;
@@ -246,7 +246,7 @@ impl Listings {
     }
 
     fn finish_step(&mut self, store: &dyn Store, shared: &mut Shared, op: ListOp) -> Result<(), StoreError> {
-        let (is_leader_mode, wall_ms) = (shared.leader().is_some(), shared.wall_ms());
+        let (is_leader_mode, wall_ms) = (shared.leader().is_some(), |key: &Key| shared.wall_ms_for(key));
         match op.fold.listed(&op.step.list.filter, &shared.outbox.rows, is_leader_mode, wall_ms) {
             Some(Listed { keys, next }) => {
                 let (_, next_partition) = partition_range(op.partition, shared.settings.cluster.partitions);

@@ -26,8 +26,8 @@ use crate::security::AuthContext;
 pub(super) const CALL: &str = "Redis";
 /// The replies of one command, block or batch may be as large as so many full keys.
 const REPLY_KEYS_MAX: usize = 130;
-const CACHE_ADVICE: &str =
-    "Without a leader, a cache can evict instead, at a target well below any quota (docs/cache.md)";
+const CACHE_ADVICE: &str = "If a node or region is down, start or replace it first, because deleted and expired keys wait for it. A \
+     database that holds only a cache can evict its oldest keys instead (docs/cache.md)";
 /// The first and the longest pause between two attempts.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 

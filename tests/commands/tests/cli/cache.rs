@@ -26,6 +26,7 @@ fn slips_are_refused_and_their_advice_works() {
         ("set carts --keys 60 --include-existing", "holds values or maps"),
         ("set r --keys 60", "--include-existing"),
         ("set r --bytes 10 --include-existing", "more than half"),
+        ("set r --keys 10 --include-existing", "at least 67 keys"),
         ("set r --bytes 0", "above 0"),
         ("set r", "--keys"),
         ("stop typo", "never had a target"),
@@ -45,6 +46,8 @@ fn slips_are_refused_and_their_advice_works() {
     }
     run(&up, "status").shows(&["cache r: 28 of 32 keys, 72 evicted", "can no longer open"]);
 
+    run(&up, "cache set typo --keys 5").ended(0).reports(&["no Redis database uses typo", "cache stop typo"]);
+    out(&up, "cache stop typo");
     run(&up, "layout history").shows(&["the bucket r evicts above 32 keys"]);
     let up = up.restart(|_| {});
     up.wait_for_line("the bucket r no longer evicts");

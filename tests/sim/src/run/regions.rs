@@ -19,7 +19,7 @@ use crate::world::watchers::WATCHERS;
 mod clients;
 mod ending;
 mod faults;
-mod operator;
+pub(super) mod operator;
 pub(super) mod scenes;
 mod steps;
 use clients::Clients;

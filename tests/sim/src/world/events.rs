@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use driftkv_core::effect::{AdminReply, AdminRequest, Effect, Event, Input, Put, RegionWait, Request};
+use driftkv_core::effect::{AdminReply, AdminRequest, Effect, Event, Input, List, Put, RegionWait, Request};
+use driftkv_core::id::Key;
 use driftkv_core::id::RequestId;
 use driftkv_core::layout::{Layout, Order};
 use driftkv_core::message::{Envelope, Message};
@@ -79,6 +80,12 @@ impl World {
             !order.newcomers.is_empty() || !order.lost.is_empty() || order.edits.iter().any(|it| it.duty.is_some());
         self.judge_of_mut(node).has_moves |= moves;
         let request = AdminRequest::Propose { expected_version: version, order, at_ms: self.now.0 };
+        self.input(node, Input::Admin { token: BOOTSTRAP + 1, request });
+    }
+
+    /// Asks `node` for one step of a listing, which begins at `key`.
+    pub fn list_from(&mut self, node: usize, key: &Key) {
+        let request = AdminRequest::List(List { from: key.storage_key(), ..List::default() });
         self.input(node, Input::Admin { token: BOOTSTRAP + 1, request });
     }
 
@@ -216,6 +223,9 @@ impl World {
                 }
                 Effect::AdminReply { reply: AdminReply::Damage { keys, .. }, .. } => {
                     self.damage_lists.push((node, keys))
+                }
+                Effect::AdminReply { reply: AdminReply::Listed(Ok(step)), .. } => {
+                    self.listed.extend(step.keys.into_iter().map(|(key, _)| key))
                 }
                 Effect::AdminReply { token, reply: AdminReply::Delivered(outcome) } => {
                     self.note(|| format!("the wait {token} ends at n{node}: {outcome:?}"));

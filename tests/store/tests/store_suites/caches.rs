@@ -194,5 +194,15 @@ async fn the_default_expiry_goes_only_to_new_keys_that_have_none() {
             let ttl = redis.call(&["TTL", "k"]).await;
             assert!(matches!(ttl, Reply::Integer(ttl) if expected.contains(&ttl)), "{ttl:?} after {command}");
         }
+        for (number, (second, expected)) in
+            [("PERSIST k", &never), ("EXPIRE k 9000 GT", &(8_000..=9_000))].into_iter().enumerate()
+        {
+            let commands = ["INCR k", second, "TTL k"].map(|command| command.replace('k', &format!("k{number}")));
+            let replies = redis.pipeline(commands.into_iter()).await;
+            assert!(
+                matches!(replies[1..], [Reply::Integer(1), Reply::Integer(ttl)] if expected.contains(&ttl)),
+                "{replies:?}"
+            );
+        }
     }
 }

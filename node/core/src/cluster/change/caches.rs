@@ -54,8 +54,12 @@ pub(super) fn check(store: &dyn Store, shared: &Shared, layout: &Layout, order: 
                 .to_owned()
         } else if size.has_values && target.fill(size.keys, size.bytes) > old.fill(size.keys, size.bytes).max(2.0) {
             format!(
-                "more than half of its {} records and {} bytes would go at once. Check the unit, or lower the target in steps",
-                size.keys, size.bytes
+                "more than half of its {} records and {} bytes would go at once. Check the unit, or lower the target in \
+                 steps, first to at least {} keys or {} bytes",
+                size.keys,
+                size.bytes,
+                next_step(size.keys),
+                next_step(size.bytes)
             )
         } else {
             continue;
@@ -63,6 +67,11 @@ pub(super) fn check(store: &dyn Store, shared: &Shared, layout: &Layout, order: 
         return Err(format!("{TARGET_REFUSED} for the bucket {bucket}: {why}"));
     }
     Ok(())
+}
+
+/// This is above half, because the members estimate different sizes, and the bucket may grow meanwhile.
+fn next_step(size: u64) -> u64 {
+    size - size / 3
 }
 
 fn measure(store: &dyn Store, shared: &Shared, bucket: &str) -> Option<Size> {

@@ -27,7 +27,8 @@ pub(crate) fn next_layout(
     check_regions(shared, layout, order)?;
     let mut proposal = layout.edited(order, at_ms).map_err(|error| error.to_string())?;
     if shared.hold.is_some() && !proposal.decides_like(layout) {
-        return Err("the members cannot change while a backup holds them; wait, or release the hold".to_owned());
+        let what = if order.caches.is_empty() { "members" } else { "targets of the members" };
+        return Err(format!("the {what} cannot change while a backup holds them; wait, or release the hold"));
     }
     super::caches::check(store, shared, layout, order)?;
     check_majority(shared, layout, &proposal)?;

@@ -264,7 +264,13 @@ impl Command {
     }
 
     pub(super) fn run(&self, draft: &mut Draft, words: &[Bytes]) -> Frame {
-        (self.run)(draft, self.name, words).unwrap_or_else(|error| error)
+        draft.is_new = draft.value.is_none();
+        let reply = (self.run)(draft, self.name, words).unwrap_or_else(|error| error);
+        // Order: the next command must find the default, because a pipeline may have become one transaction.
+        if draft.default_expires_ms.is_some() && draft.is_new && draft.value.is_some() && draft.expires_ms().is_none() {
+            draft.expire(draft.default_expires_ms);
+        }
+        reply
     }
 }
 

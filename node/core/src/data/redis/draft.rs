@@ -31,6 +31,10 @@ pub(super) struct Draft {
     pub(super) interrupt: Option<Interrupt>,
     /// An upper bound of the steps that the patterns of its scans have taken so far.
     pub(super) match_steps: usize,
+    /// The expiry for a key that a command creates or replaces without one.
+    pub(super) default_expires_ms: Option<u64>,
+    /// Whether the running command has replaced the key, or has found none.
+    pub(super) is_new: bool,
     /// The size of `value`.
     bytes: usize,
 }
@@ -84,6 +88,8 @@ impl Draft {
             has_written: false,
             interrupt: None,
             match_steps: 0,
+            default_expires_ms: None,
+            is_new: false,
             bytes,
         }
     }
@@ -139,7 +145,14 @@ impl Draft {
             next.expire(expires_ms);
         }
         let has_written = self.has_written || next.value.is_some();
-        *self = Draft { interrupt: self.interrupt.take(), has_written, match_steps: self.match_steps, ..next };
+        *self = Draft {
+            interrupt: self.interrupt.take(),
+            has_written,
+            match_steps: self.match_steps,
+            default_expires_ms: self.default_expires_ms,
+            is_new: true,
+            ..next
+        };
         Ok(())
     }
 

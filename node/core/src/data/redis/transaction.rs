@@ -305,20 +305,15 @@ impl Transaction {
         .map(Outcome::Ran)
     }
 
-    /// Runs it on `before`. If it leaves a new key without an expiry, that gets the one of its `author`.
+    /// Runs it on `before`. The expiry of its `author` is the default of the database.
     pub(crate) fn write(&self, before: &State, author: Author, context: Context) -> Result<Ran, Interrupt> {
         let mut view = View::of(&without_evicted(before, context.horizon), author.wall_ms);
         if !planted(Bug::BirthIgnoresHorizon) {
             view.time = view.time.max(context.horizon);
         }
         let mut draft = Draft::new(view.value.clone(), author.wall_ms, context.limits, author.actor != LEADER);
+        draft.default_expires_ms = author.expires_ms;
         let replies = self.run(&mut draft, context)?;
-        // A key that is renamed or imported brings its own expiry, or the lack of one.
-        let is_restored = matches!(self.steps.last(), Some(Step::Restore { .. }));
-        let is_new = !is_restored && (view.value.is_none() || draft.edits.is_cleared);
-        if is_new && draft.expires_ms().is_none() && author.expires_ms.is_some() {
-            draft.expire(author.expires_ms);
-        }
         let has_more =
             |measure: fn(&Value) -> usize| draft.value.as_ref().map(measure) > view.value.as_ref().map(measure);
         let has_grown = has_more(Value::size) || has_more(|value| value.fields.len());

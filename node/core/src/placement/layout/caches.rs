@@ -132,6 +132,24 @@ impl Layout {
         *known = std::cmp::max_by_key(*known, theirs, |it| it.declared_in);
     }
 
+    /// Keeps the targets in force that held because of regions that have gone. Otherwise a smaller one would begin to
+    /// delete, although nobody has compared it with the size of its bucket.
+    pub(super) fn inherit_targets(&mut self, before: &Layout) {
+        let looser = |ours: u64, theirs: u64| if ours.min(theirs) == 0 { 0 } else { ours.max(theirs) };
+        for (bucket, cache) in self.caches.iter_mut().filter(|_| !planted(Bug::TargetGoesWithRegion)) {
+            let has_gone = |name: &String| self.regions.accepted_by(bucket.as_bytes()).all(|other| other != name);
+            for (_, theirs) in before.partner_targets(bucket).filter(|(name, _)| has_gone(name)) {
+                let target = Target {
+                    keys: looser(cache.target.keys, theirs.keys),
+                    bytes: looser(cache.target.bytes, theirs.bytes),
+                };
+                if target != cache.target {
+                    *cache = Cache { target, declared_in: self.version, ..*cache };
+                }
+            }
+        }
+    }
+
     /// The buckets that evict now.
     pub(crate) fn targets(&self) -> impl Iterator<Item = (&String, Target)> {
         self.caches.iter().map(|(bucket, cache)| (bucket, cache.target)).filter(|(_, target)| target.is_set())

@@ -86,6 +86,7 @@ impl Layout {
         order.edits.iter().try_for_each(|edit| next.edit(edit))?;
         next.edit_regions(order).map_err(LayoutError::Regions)?;
         next.edit_caches(&order.caches).map_err(LayoutError::Caches)?;
+        next.inherit_targets(self);
         next.check_mode()?;
         next.members = check(self.partitions, self.replication_factor, next.members)?;
         next.check_ports(order)?;

@@ -86,6 +86,7 @@ impl Layout {
         let mut next = renamed.edited(&order, 0).map_err(|error| error.to_string())?;
         next.since.fill(next.version);
         next.regions = self.regions.restored(next.new_region_id());
+        next.inherit_targets(self);
         if let Some(leader) = self.leader {
             let reads_all =
                 |node: &Incarnation| next.rows().all(|(_, row)| row.iter().any(|s| s.reader() == Some(*node)));

@@ -51,7 +51,13 @@ impl Fold {
 
     /// The keys that reads would show, up to the first one that stubs leave open. `None` if that is the very first.
     /// The result has no `next` at the end of the partition.
-    pub(super) fn listed(&self, filter: &Filter, rows: &Rows, is_leader_mode: bool, wall_ms: u64) -> Option<Listed> {
+    pub(super) fn listed(
+        &self,
+        filter: &Filter,
+        rows: &Rows,
+        is_leader_mode: bool,
+        wall_ms: impl Fn(&Key) -> u64,
+    ) -> Option<Listed> {
         let (mut keys, mut last): (_, Option<&Bytes>) = (Vec::new(), None);
         for (place, seen) in self.keys.iter().take_while(|(key, _)| self.end.as_ref().is_none_or(|end| *key < end)) {
             if seen.has_stub && seen.differs {
@@ -59,7 +65,8 @@ impl Fold {
             }
             last = Some(place);
             let Some(key) = Key::from_storage_key(place).filter(|key| filter.takes(key)) else { continue };
-            let shown = Shown::of(&key, &without_evicted(&seen.state, rows.horizon_of(&key)), is_leader_mode, wall_ms);
+            let shown =
+                Shown::of(&key, &without_evicted(&seen.state, rows.horizon_of(&key)), is_leader_mode, wall_ms(&key));
             if seen.has_stub || !shown.is_empty() {
                 keys.push((key, (!filter.omits_values).then_some(shown)));
             }

@@ -181,6 +181,8 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     (Bug::RegionsKeepOwnHorizon, Invariant::ReplacedStaysGone, "a_delete_is_evicted_before_it_has_crossed"),
     (Bug::RowsNotRenewed, Invariant::ReplacedStaysGone, "a_node_returns_with_a_deleted_key_and_the_old_horizon"),
     (Bug::HorizonEndsRound, Invariant::RoomIsMade, "horizons_come_more_often_than_a_round_of_reaping_ends"),
+    (Bug::TargetGoesWithRegion, Invariant::OnlyOldKeysGo, "the_region_with_the_larger_target_is_given_up"),
+    (Bug::TargetGoesWithRegion, Invariant::OnlyOldKeysGo, "a_region_with_the_smaller_target_is_restored"),
     (Bug::EvictedHintsStay, Invariant::RoomIsMade, "a_node_returns_with_a_deleted_key_and_the_old_horizon"),
     (Bug::ReceiptIgnoresState, Invariant::ReplacedStaysGone, "a_slow_clock_deletes_a_key_that_a_fast_one_has_written"),
     (Bug::BirthByOwnClock, Invariant::OnlyOldKeysGo, "a_cache_has_a_node_whose_clock_is_a_year_ahead"),

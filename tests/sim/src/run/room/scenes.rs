@@ -11,6 +11,7 @@ use super::oracle::shown_in;
 use super::{KEYS, keys_at, targets};
 use crate::invariants::Invariant::{OnlyOldKeysGo, ReplacedStaysGone, RoomIsMade};
 use crate::invariants::redis::model::transaction;
+use crate::run::regions::operator::{back_up, give_up, restore};
 use crate::run::scenes::scenes;
 use crate::run::stage::Stage;
 use crate::world::buckets::BUCKET;
@@ -31,6 +32,8 @@ scenes! {
     horizons_come_more_often_than_a_round_of_reaping_ends: Room(THREE),
     a_delete_is_evicted_before_it_has_crossed: Room(ONE, ONE),
     another_region_has_no_target_and_then_a_larger_one: Room(ONE, ONE),
+    the_region_with_the_larger_target_is_given_up: Room(ONE, ONE),
+    a_region_with_the_smaller_target_is_restored: Room(ONE, ONE),
     a_cache_is_declared_with_a_region_that_keeps_its_keys: Room(ONE),
     each_kind_gives_up_its_room_only_when_that_is_short: Room((4, 3)),
     a_full_owner_is_a_year_ahead: Room(THREE),
@@ -116,6 +119,9 @@ fn a_cache_has_a_node_whose_clock_is_a_year_ahead(stage: &mut Stage) {
     stage.wait(REST_MS);
     stage.world.set_wall_clock(0, YEAR_MS);
     run(stage, 1, 0, "SET value EX 86400");
+    stage.world.list_from(0, &key(0));
+    stage.wait(100);
+    stage.expect(OnlyOldKeysGo, stage.world.listed == [key(0)], "a listing shows what a read shows");
     fill(stage, 0, 0..KEYS - 1);
     fill(stage, 1, KEYS..2 * KEYS - 1);
     stage.wait(REST_MS);
@@ -176,6 +182,30 @@ fn another_region_has_no_target_and_then_a_larger_one(stage: &mut Stage) {
     fill(stage, 0, 100..100 + 6 * KEYS);
     stage.wait(REST_MS);
     stage.expect(RoomIsMade, count(stage, 0) <= 3 * KEYS, "eviction goes on while the other region is away");
+}
+
+fn fill_beyond_the_smaller_target(stage: &mut Stage) {
+    declare(stage, 0, KEYS);
+    declare(stage, 1, 5 * KEYS);
+    fill(stage, 0, 0..4 * KEYS);
+    stage.wait(REST_MS);
+}
+
+fn the_region_with_the_larger_target_is_given_up(stage: &mut Stage) {
+    fill_beyond_the_smaller_target(stage);
+    give_up(&mut stage.world, 1, true);
+    stage.share(0, &[]);
+    stage.wait(REST_MS);
+    stage.expect(OnlyOldKeysGo, count(stage, 0) == 4 * KEYS, "the larger target still holds");
+    fill(stage, 0, 100..100 + 4 * KEYS);
+}
+
+fn a_region_with_the_smaller_target_is_restored(stage: &mut Stage) {
+    fill_beyond_the_smaller_target(stage);
+    let copy = back_up(&mut stage.world, 0).and_then(|backup| restore(&mut stage.world, backup)).expect("a restore");
+    stage.wait(REST_MS);
+    let node = stage.world.members_of(copy)[0];
+    stage.expect(OnlyOldKeysGo, count(stage, node) == 4 * KEYS, "the larger target still holds");
 }
 
 fn a_cache_is_declared_with_a_region_that_keeps_its_keys(stage: &mut Stage) {
