@@ -13,6 +13,7 @@ use crate::pod::command_pod;
 use crate::report::say;
 use crate::secrets;
 use crate::site::{PATIENCE, TestCluster};
+use crate::stalls::StallProbe;
 
 /// The length of a load that its scenario never ends, because it has failed.
 const SECONDS_MAX: u64 = 1_800;
@@ -25,6 +26,9 @@ const RETRIES: &str = "--timeout 500ms --retry 2s";
 pub struct Load<'a> {
     site: &'a TestCluster,
     name: String,
+    rate: u64,
+    /// `None` once the load is over.
+    probe: Option<StallProbe>,
 }
 
 /// The result of a load.
@@ -35,6 +39,8 @@ pub struct Outcome {
     pub failed: u64,
     /// How many first attempts had no answer in time.
     late: u64,
+    /// How many operations were due so early in a stall of this machine that their retries could not outlast it.
+    stalled: u64,
     /// The whole output of `driftkv lab load`.
     results: Value,
 }
@@ -66,18 +72,15 @@ impl Outcome {
 
     /// Fails the scenario if requests failed.
     ///
-    /// On a machine whose disk or processors stand still for seconds, all attempts of a request may
-    /// be late. So one request may fail for every ten late first attempts, but never more than one
-    /// in a hundred.
+    /// Those that a measured stall explains may fail. On a machine that is only slow, all attempts of a request may be
+    /// late too. So one may fail for every ten late first attempts, but never more than one in a hundred.
     pub fn must_not_fail(&self, why: &str) {
-        let allowed = (self.late / 10).min((self.ok + self.failed) / 100);
-        if self.failed > 0 && self.failed <= allowed {
-            say(format!(
-                "{} first attempts were late: this machine is too busy to demand that no request fails",
-                self.late
-            ));
+        let Outcome { ok, failed, late, stalled, .. } = *self;
+        let allowed = (late / 10).min((ok + failed) / 100).max(stalled.min(late));
+        if failed > 0 {
+            say(format!("{late} first attempts were late, and stalls of this machine can explain {stalled} failures"));
         }
-        assert!(self.failed <= allowed, "{} requests failed ({allowed} may): {why}", self.failed);
+        assert!(failed <= allowed, "{failed} requests failed ({allowed} may): {why}");
     }
 }
 
@@ -98,7 +101,7 @@ impl<'a> Load<'a> {
     }
 
     fn accompany(site: &'a TestCluster, name: &str, flags: &str) -> Load<'a> {
-        let load = Load::begin(site, name, &format!("--rate {RATE_ACCOMPANYING} --duration {SECONDS_MAX}s {flags}"));
+        let load = Load::begin(site, name, RATE_ACCOMPANYING, &format!("--duration {SECONDS_MAX}s {flags}"));
         eventually("the load runs", PATIENCE, || {
             let state = load.state(name);
             if state["running"].is_object() { Ok(()) } else { Err(state.to_string()) }
@@ -116,7 +119,7 @@ impl<'a> Load<'a> {
 
     /// Loads the cluster for `seconds`. Fails the scenario if an acknowledged write is lost.
     pub fn run_for(site: &'a TestCluster, name: &str, seconds: u64, flags: &str) -> Outcome {
-        Load::begin(site, name, &format!("--rate {RATE_TIMED} --duration {seconds}s {RETRIES} {flags}")).checked()
+        Load::begin(site, name, RATE_TIMED, &format!("--duration {seconds}s {RETRIES} {flags}")).checked()
     }
 
     /// Ends the load, which must have lasted until now. Fails the scenario if an acknowledged write
@@ -138,14 +141,18 @@ impl<'a> Load<'a> {
     /// Checks that the cluster `copy` has what the finished load `name` wrote at `site`.
     pub fn check_in(site: &'a TestCluster, name: &str, copy: &TestCluster) {
         kubectl(&["delete", "pod", &format!("{name}-again"), "-n", &site.namespace, "--ignore-not-found"]);
-        Load { site, name: name.to_owned() }.check("again", copy);
+        Load::new(site, name, 0).check("again", copy);
     }
 
-    fn begin(site: &'a TestCluster, name: &str, flags: &str) -> Load<'a> {
-        let load = Load { site, name: name.to_owned() };
+    fn new(site: &'a TestCluster, name: &str, rate: u64) -> Load<'a> {
+        Load { site, name: name.to_owned(), rate, probe: None }
+    }
+
+    fn begin(site: &'a TestCluster, name: &str, rate: u64, flags: &str) -> Load<'a> {
+        let load = Load { probe: Some(StallProbe::start()), ..Load::new(site, name, rate) };
         let words = format!(
             "lab load --keys 3000 --own-keys --value-bytes 256 --mix get=4,put=5,rmw=1 \
-             --in-flight 2000 --out /run/load -o json {flags}"
+             --in-flight 2000 --out /run/load -o json --rate {rate} {flags}"
         );
         apply(&site.namespace, &format!("{}\n{}", load.claim(), load.pod(name, &words, site)));
         load
@@ -181,7 +188,7 @@ impl<'a> Load<'a> {
     }
 
     /// Waits until the load is over, and checks what it wrote.
-    fn checked(&self) -> Outcome {
+    fn checked(mut self) -> Outcome {
         exit_code(self.site, &self.name);
         let outcome = self.outcome();
         self.check("check", self.site);
@@ -213,13 +220,14 @@ impl<'a> Load<'a> {
     }
 
     /// What the load did.
-    fn outcome(&self) -> Outcome {
+    fn outcome(&mut self) -> Outcome {
+        let stalled = self.probe.take().map_or(0, |probe| probe.finish().as_millis() as u64 * self.rate / 1_000);
         let results = self.output(&self.name);
         let count = |field: &str| results[field].as_u64().unwrap_or_default();
         let first: Vec<String> = names(&results["retried"]);
         let late = ["timeout", "deadline_exceeded"].map(|name| results["retried"][name]["count"].as_u64().unwrap_or(0));
         let (ok, failed) = (count("ok"), count("fail") + count("info"));
-        let outcome = Outcome { ok, failed, late: late.iter().sum(), results: results.clone() };
+        let outcome = Outcome { ok, failed, late: late.iter().sum(), stalled, results: results.clone() };
         say(format!(
             "{} operations succeeded, {} failed{}; first attempts that failed: {}",
             outcome.ok,

@@ -28,6 +28,7 @@ mod scenarios;
 mod secrets;
 mod service;
 mod site;
+mod stalls;
 
 use operator::Operator;
 use report::Verdict;
