@@ -19,6 +19,7 @@ from redis import Redis
 from stores import METRICS_OFFSET, REDIS_OFFSET, node_pid, nodes, valkey, valkey_programs
 
 KEYS = int(os.environ.get("CACHE_KEYS", "100000"))
+LAP_KEYS = min(KEYS, 500_000)
 VALUE_BYTES = 256
 
 
@@ -59,26 +60,26 @@ def write(port: int, database: int, count: int, connections: int) -> float:
 
 
 def lap(ports: list[int]) -> Lap:
-    """Writes one target, while one connection writes to another bucket."""
-    before, fills, others = process_figure(ports, 13, 14), [], KEYS // 200
+    """Writes to the cache, while one connection writes to another bucket."""
+    before, fills, others = process_figure(ports, 13, 14), [], LAP_KEYS // 80
     with ThreadPoolExecutor(2) as threads:
-        writing = threads.submit(write, ports[0], 0, KEYS, 64)
+        writing = threads.submit(write, ports[0], 0, LAP_KEYS, 64)
         other = threads.submit(write, ports[1], 1, others, 1)
         while wait([writing], timeout=0.25).not_done:
             fills.append(metric(ports[0], "cache_used_ratio"))
         writing.result()
     seconds = (process_figure(ports, 13, 14) - before) / os.sysconf("SC_CLK_TCK")
-    return Lap(seconds * 1e6 / (KEYS + others), other.result(), fills)
+    return Lap(seconds * 1e6 / (LAP_KEYS + others), other.result(), fills)
 
 
 def test_a_writer_at_full_speed(tmp_path: Path) -> None:
     with cluster(tmp_path / "plain", None) as plain, cluster(tmp_path / "cache", KEYS) as cache:
         for ports in plain, cache:
-            write(ports[0], 0, KEYS * 9 // 8, 64)
+            write(ports[0], 0, KEYS * 5 // 4, 64)
         for _ in range(3):
             theirs, ours = lap(plain), lap(cache)
             memory = process_figure(cache[:1], 23) * os.sysconf("SC_PAGESIZE") >> 20
-            disk = sum(it.stat().st_size for it in (tmp_path / "cache").rglob("*")) // 3 >> 20
+            disk = int(metric(cache[0], r"log_bytes\S+")) >> 20
             print(
                 f"processor time {ours.cpu_us / theirs.cpu_us:.2f} of {theirs.cpu_us:.0f} us,",
                 f"p99 elsewhere {ours.p99_ms / theirs.p99_ms:.2f} of {theirs.p99_ms:.0f} ms,",

@@ -350,6 +350,9 @@ pub enum Bug {
     CacheLinkedToStore, // A bucket that has evicted is linked to a region in which it has no target.
     EvictedHintsStay, // A sweep leaves the hints alone.
     HorizonEndsRound, // Each horizon cancels the open round of reaping.
+    EvictedKeyGetsTombstone, // The delete of an evicted key stores a record behind the horizon.
+    LeaverDropsSharedHints, // A member that leaves keeps no hint of a put that it sends to other regions.
+    SweepMissesWrites, // A sweep knows only the births that the last one has read.
     TargetGoesWithRegion, // A smaller target comes into force when the region with the larger one is given up.
     ReclaimsByOneClock, // Expired values are covered by the clock of one owner.
     ReclaimsWithoutRead, // An owner covers what has expired in its own record.

@@ -63,6 +63,7 @@ struct Progress {
 
 #[derive(Debug)]
 enum Task {
+    BeginSweep,
     Sweep(Walk),
     /// It has the birth and the size of each record so far.
     Sample(Walk, Vec<(Option<u64>, u64)>),
@@ -107,15 +108,10 @@ impl Eviction {
             let interval_ms = shared.settings.horizon_interval_ms / if fill > FILL_URGENT { URGENT_SPEED } else { 1 };
             // A sweep that began anew with each horizon might never reach the end of the ring.
             if declared.horizon > cache.horizon && !matches!(cache.task, Some(Task::Sweep(_))) {
-                // All nodes begin at the same place, so that their hash trees differ only briefly.
-                *cache = Progress {
-                    horizon: declared.horizon,
-                    raised_at: Some(now),
-                    task: Some(Task::Sweep(Walk::from(0))),
-                };
+                *cache = Progress { horizon: declared.horizon, raised_at: Some(now), task: Some(Task::BeginSweep) };
                 self.are_hints_due = !planted(Bug::EvictedHintsStay);
             } else if fill <= 1.0 {
-                cache.task.take_if(|task| !matches!(task, Task::Sweep(_)));
+                cache.task.take_if(|task| matches!(task, Task::Sample(..) | Task::Propose(_)));
             } else if cache.task.is_none() && cache.raised_at.is_none_or(|at| at.until(now) >= interval_ms) {
                 cache.task = Some(Task::Sample(Walk::from(shared.mixed(now.0)), Vec::new()));
             }
@@ -156,16 +152,14 @@ impl Progress {
     fn step(&mut self, replica: &mut Replica, bucket: &str, count: usize) -> Result<(), StoreError> {
         let label = replica.store.label(Key::redis(bucket.as_bytes(), "").bucket());
         match &mut self.task {
+            Some(Task::BeginSweep) => {
+                let (keys, _) = replica.quotas.size_of_cache(replica.shared, bucket);
+                replica.shared.caches.entry(bucket.to_owned()).or_default().births.begin_sweep(keys, self.horizon);
+                // All nodes begin at the same place, so that their hash trees differ only briefly.
+                self.task = Some(Task::Sweep(Walk::from(0)));
+            }
             Some(Task::Sweep(walk)) => {
-                for (key, state, record) in walk.step(replica.store, count, |entry| entry.id.label == label)? {
-                    let is_due = replica.shared.may_evict(&key, &state) || planted(Bug::EvictsAnyRecord);
-                    if is_due
-                        && replica.shared.stores(replica.shared.partition_of(&key))
-                        && replica.admission.log.admit(&key, 0).is_ok()
-                    {
-                        replica.evict(&key, Record::hash_of(&record), &state);
-                    }
-                }
+                sweep(replica, walk, (bucket, label), count)?;
                 if walk.has_ended() {
                     self.task = None;
                 }
@@ -181,8 +175,7 @@ impl Progress {
                         |keys, bytes| replica.shared.layout.as_ref().map_or(0.0, |it| it.fill_of(bucket, keys, bytes));
                     let horizon = choose_horizon(sample, replica.quotas.size_of_cache(replica.shared, bucket), fill_of);
                     // Otherwise the excess is evicted already, and the last sweep has had to leave it.
-                    self.task =
-                        Some(if horizon > self.horizon { Task::Propose(horizon) } else { Task::Sweep(Walk::from(0)) });
+                    self.task = Some(if horizon > self.horizon { Task::Propose(horizon) } else { Task::BeginSweep });
                     self.raised_at = Some(replica.shared.now());
                 }
             }
@@ -190,6 +183,25 @@ impl Progress {
         }
         Ok(())
     }
+}
+
+/// Reads about `count` further records that may lie behind the horizon, and drops those that do.
+fn sweep(replica: &mut Replica, walk: &mut Walk, (bucket, label): (&str, u32), count: usize) -> Result<(), StoreError> {
+    let horizon = replica.shared.horizon_of(&Key::redis(bucket.as_bytes(), ""));
+    let births = &mut replica.shared.caches.entry(bucket.to_owned()).or_default().births;
+    let is_wanted = |entry: &Entry| entry.id.label == label && births.take_if_due(entry.id.position, horizon);
+    for (key, state, record) in walk.step(replica.store, count, is_wanted)? {
+        let is_due = replica.shared.may_evict(&key, &state) || planted(Bug::EvictsAnyRecord);
+        if is_due
+            && replica.shared.stores(replica.shared.partition_of(&key))
+            && replica.admission.log.admit(&key, 0).is_ok()
+        {
+            replica.evict(&key, Record::hash_of(&record), &state);
+        } else {
+            replica.shared.note_birth(&key, &state);
+        }
+    }
+    Ok(())
 }
 
 /// The lowest horizon that leaves [`FILL_LEFT`] of a cache of this size, if all its records are like the sample.
@@ -223,7 +235,9 @@ pub(crate) fn status(shared: &Shared, quotas: &Quotas) -> Vec<CacheStatus> {
     let Some(layout) = &shared.layout else { return Vec::new() };
     let one = |(bucket, target): (&String, Target)| {
         let (key, (keys, bytes)) = (Key::redis(bucket.as_bytes(), ""), quotas.size_of_cache(shared, bucket));
-        let (counted, horizon) = (shared.caches.get(bucket).copied().unwrap_or_default(), shared.horizon_of(&key));
+        let (evicted, hits, misses) =
+            shared.caches.get(bucket).map_or((0, 0, 0), |it| (it.evicted, it.hits, it.misses));
+        let horizon = shared.horizon_of(&key);
         let is_larger = |theirs: Target| !theirs.is_set() || theirs.fill(keys, bytes) < target.fill(keys, bytes);
         let problem =
             layout.partner_targets(bucket).find(|(_, theirs)| is_larger(*theirs)).map(|(region, theirs)| match theirs
@@ -242,9 +256,9 @@ pub(crate) fn status(shared: &Shared, quotas: &Quotas) -> Vec<CacheStatus> {
             target,
             keys,
             bytes,
-            evicted: counted.evicted,
-            hits: counted.hits,
-            misses: counted.misses,
+            evicted,
+            hits,
+            misses,
             age_ms: (horizon > 0)
                 .then(|| shared.write_time_ms(&key).saturating_sub(Timestamp::from_stored(horizon).ms)),
             problem: problem.unwrap_or_default(),

@@ -39,7 +39,7 @@ impl Walk {
         &mut self,
         store: &dyn Store,
         count: usize,
-        is_wanted: impl Fn(&Entry) -> bool,
+        mut is_wanted: impl FnMut(&Entry) -> bool,
     ) -> Result<Vec<(Key, State, Bytes)>, StoreError> {
         if let Some(range) = self.ranges.pop_if(|_| self.unread.is_empty()) {
             let (mut cost, last) = (0, *range.end());

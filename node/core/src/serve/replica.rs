@@ -174,7 +174,11 @@ impl Node {
         // That must stay true.
         let joins = |slot: &Slot| slot.joiner().is_some_and(|joiner| joiner.node == self.shared.me());
         let leaves = self.shared.layout.as_ref().is_some_and(|layout| layout.duty(self.shared.me()) == Duty::Leave);
-        if leaves || self.shared.moving(self.shared.partition_of(key)).iter().any(joins) {
+        // It reports nothing while it has the partition. Without a hint, a failed put could then survive only in other regions.
+        let may_have_crossed = !planted(Bug::LeaverDropsSharedHints)
+            && self.shared.is_shared(key)
+            && self.shared.stores(self.shared.partition_of(key));
+        if (leaves && !may_have_crossed) || self.shared.moving(self.shared.partition_of(key)).iter().any(joins) {
             return Ok(Err(Refusal::NotOwner));
         }
         if self.shared.may_evict(key, state) {

@@ -1,20 +1,24 @@
 //! What requests need to know of the buckets that evict, and what they count for them.
 //! Not here: choosing horizons and dropping records (`repair/eviction`).
 
+mod births;
+
 use super::Shared;
 use crate::base::feature::Feature;
 use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{State, Timestamp};
-use crate::data::redis::is_evicted;
+use crate::data::redis::{is_evicted, newest_birth};
+use births::OldestBirths;
 
 /// What this process has seen of one cache.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct CacheActivity {
     pub(crate) hits: u64,
     pub(crate) misses: u64,
     /// The dropped records that had a value.
     pub(crate) evicted: u64,
+    pub(crate) births: OldestBirths,
     /// By how much the horizons have been ahead of the driver's time.
     lead_ms: u64,
 }
@@ -33,6 +37,15 @@ impl Shared {
     /// The activity of the cache that `key` lies in, if any.
     pub(crate) fn cache_activity(&mut self, key: &Key) -> Option<&mut CacheActivity> {
         self.caches.get_mut(self.layout.as_ref()?.cache_of(key)?.0)
+    }
+
+    /// This node has a record of `key` with this state, which a later sweep must find.
+    pub(crate) fn note_birth(&mut self, key: &Key, state: &State) {
+        if let Some(cache) = self.cache_activity(key).filter(|_| key.is_redis())
+            && let Some(born) = newest_birth(state)
+        {
+            cache.births.note((key.position() >> 64) as u64, born);
+        }
     }
 
     /// The clock by which `key` expires. An expiry leaves a birth behind, so in a cache one wrong clock must not decide it.

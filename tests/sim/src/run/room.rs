@@ -49,7 +49,13 @@ struct Clients {
 pub fn run(seed: u64, options: Options) -> Outcome {
     let (mut shape, evicts) = (Shape::with_regions(seed), seed % 4 != 3);
     shape.tuning.makes_room = true;
-    shape.tuning.regions.iter_mut().for_each(|tuning| tuning.keys_max = (!evicts).then_some(2 * KEYS));
+    if let Some(tuning) = &mut shape.tuning.regions {
+        tuning.keys_max = (!evicts).then_some(2 * KEYS);
+        // Through a tiny backlog, a full sync of so many keys would last until the next one, and no run would come to rest.
+        if tuning.pending_keys_max < KEYS as usize {
+            tuning.full_sync_interval_ms = tuning.full_sync_interval_ms.saturating_mul(4);
+        }
+    }
     let mut world = begin(seed, shape, options);
     let (mut operator, mut clients) = (Operator::new(&mut world), Clients { evicts, ..Clients::default() });
     let (mut faults, mut wan_faults, mut oracle) =

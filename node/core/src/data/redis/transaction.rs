@@ -11,10 +11,11 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::apply::apply;
 use super::commands::MEMORY_USAGE;
 use super::draft::Draft;
-use super::horizon::without_evicted;
+use super::horizon::{is_evicted, without_evicted};
 use super::{
     Allowance, Command, Frame, Interpreter, Interrupt, Invocation, Outcome, Script, Snapshot, Value, View, put_bytes,
 };
+
 use crate::base::codec::{Malformed, Reader};
 use crate::base::config::Limits;
 use crate::base::feature::Feature;
@@ -321,6 +322,9 @@ impl Transaction {
         let is_noticed = draft.has_written && author.actor == LEADER;
         let is_joint = draft.has_rivals && (context.holder_without)(Feature::JointExpiry).is_none();
         let state = apply(before, &view, &draft, author, is_joint).or_else(|| is_noticed.then(|| before.clone()));
+        // The delete of an evicted key needs no tombstone, and the sweep that would drop that may have passed.
+        let was_evicted = is_evicted(before, context.horizon) && !planted(Bug::EvictedKeyGetsTombstone);
+        let state = state.filter(|after| !(was_evicted && is_evicted(after, context.horizon)));
         Ok(Ran { replies, state, has_grown, adds_items: draft.edits.adds_items() })
     }
 

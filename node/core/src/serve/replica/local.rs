@@ -127,6 +127,9 @@ impl<'a> Replica<'a> {
         }
         self.admission.wrote(key, encoded.record.len());
         self.shared.note_size(key, &record.state, encoded.state.len());
+        if !planted(Bug::SweepMissesWrites) {
+            self.shared.note_birth(key, &record.state);
+        }
         self.quotas.count(self.store, self.shared, key, -1);
         if record.state.is_empty() {
             self.store.delete(Space::Data, storage_key);

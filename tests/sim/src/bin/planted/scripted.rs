@@ -183,6 +183,8 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     (Bug::HorizonEndsRound, Invariant::RoomIsMade, "horizons_come_more_often_than_a_round_of_reaping_ends"),
     (Bug::TargetGoesWithRegion, Invariant::OnlyOldKeysGo, "the_region_with_the_larger_target_is_given_up"),
     (Bug::TargetGoesWithRegion, Invariant::OnlyOldKeysGo, "a_region_with_the_smaller_target_is_restored"),
+    (Bug::EvictedKeyGetsTombstone, Invariant::RoomIsMade, "a_key_is_deleted_that_only_other_owners_have_not_swept"),
+    (Bug::LeaverDropsSharedHints, Invariant::RegionsConverge, "a_put_fails_at_a_leaving_member_and_crosses"),
     (Bug::EvictedHintsStay, Invariant::RoomIsMade, "a_node_returns_with_a_deleted_key_and_the_old_horizon"),
     (Bug::ReceiptIgnoresState, Invariant::ReplacedStaysGone, "a_slow_clock_deletes_a_key_that_a_fast_one_has_written"),
     (Bug::BirthByOwnClock, Invariant::OnlyOldKeysGo, "a_cache_has_a_node_whose_clock_is_a_year_ahead"),

@@ -7,6 +7,7 @@ use driftkv_sim::run::Mode;
 /// Those in runs that make room.
 pub const ROOM: &[(Bug, Invariant)] = &[
     (Bug::EvictsAnyRecord, Invariant::OnlyOldKeysGo),
+    (Bug::SweepMissesWrites, Invariant::RoomIsMade),
     (Bug::ReadsIgnoreHorizon, Invariant::ReplacedStaysGone),
     (Bug::EvictsByTimeOfField, Invariant::OnlyOldKeysGo),
     (Bug::RemovesHaveNoTime, Invariant::ReplacedStaysGone),
@@ -263,5 +264,6 @@ pub const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::UnknownWritersPileUp, Invariant::RecordsStaySmall, 26),
     (Bug::VoteForOtherVersion, Invariant::VotesAreOnDisk, 33),
     (Bug::WatchedKeyIgnored, Invariant::Linearizable, 15),
-    (Bug::EvictsByTimeOfField, Invariant::OnlyOldKeysGo, 42),
+    (Bug::EvictsByTimeOfField, Invariant::OnlyOldKeysGo, 68),
+    (Bug::RemovesHaveNoTime, Invariant::ReplacedStaysGone, 20),
 ];

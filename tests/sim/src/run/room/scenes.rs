@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use driftkv_core::effect::{Put, Write};
+use driftkv_core::effect::{AdminRequest, Put, Write};
 use driftkv_core::id::{Key, RequestId};
+use driftkv_core::layout::{self, Duty};
 use driftkv_core::map::{self, Edit, Update};
 use driftkv_core::message::{Message, Reap};
 
@@ -15,6 +16,7 @@ use crate::run::regions::operator::{back_up, give_up, restore};
 use crate::run::scenes::scenes;
 use crate::run::stage::Stage;
 use crate::world::buckets::BUCKET;
+use crate::world::incarnation;
 use crate::world::network::Cut;
 
 const ONE: (u32, u32) = (1, 1);
@@ -29,6 +31,8 @@ scenes! {
     a_slow_clock_deletes_a_key_that_a_fast_one_has_written: Room(THREE),
     a_cache_has_a_node_whose_clock_is_a_year_ahead: Room(THREE),
     all_clocks_go_back_behind_the_horizon: Room(ONE),
+    a_put_fails_at_a_leaving_member_and_crosses: Room((2, 1), ONE),
+    a_key_is_deleted_that_only_other_owners_have_not_swept: Room(THREE),
     horizons_come_more_often_than_a_round_of_reaping_ends: Room(THREE),
     a_delete_is_evicted_before_it_has_crossed: Room(ONE, ONE),
     another_region_has_no_target_and_then_a_larger_one: Room(ONE, ONE),
@@ -153,6 +157,35 @@ fn horizons_come_more_often_than_a_round_of_reaping_ends(stage: &mut Stage) {
         stage.wait(10);
     }
     stage.expect(RoomIsMade, !is_stored(stage), "the tombstone is reaped beside the cache");
+}
+
+fn a_key_is_deleted_that_only_other_owners_have_not_swept(stage: &mut Stage) {
+    declare(stage, 0, KEYS);
+    (1..3).for_each(|node| stage.world.operate(node, AdminRequest::Hold { id: 1, for_ms: 2 * REST_MS }));
+    fill(stage, 0, 0..2 * KEYS);
+    stage.wait(REST_MS);
+    let left = count(stage, 0);
+    stage.expect(RoomIsMade, left < count(stage, 1), "only the node without a hold has swept");
+    (0..KEYS).for_each(|number| run(stage, 0, number, "DEL"));
+    stage.expect(RoomIsMade, count(stage, 0) == left, "the deletes leave no tombstones");
+}
+
+/// The joiner has copied the partitions before these puts, so only hints can bring them there.
+fn a_put_fails_at_a_leaving_member_and_crosses(stage: &mut Stage) {
+    let leave = layout::Edit { incarnation: incarnation(0), duty: Some(Duty::Leave), ..Default::default() };
+    stage.world.propose(0, leave.into());
+    stage.wait_until("the move begins", |stage| stage.world.layout(0).rows().any(|(_, row)| row[0].is_moving()));
+    stage.world.lose(1, |message| {
+        matches!(message, Message::Prepare { .. } | Message::Promise { .. } | Message::Replicate(_))
+    });
+    stage.wait(1_000);
+    for number in 0..2 * KEYS {
+        stage.send(0, &Put::of_transaction(key(number), &transaction("SET value"), RequestId(stage.token.into())));
+    }
+    stage.wait(1_000);
+    stage.world.heal();
+    stage.wait(2 * REST_MS);
+    stage.world.switch_off_spent();
 }
 
 fn a_delete_is_evicted_before_it_has_crossed(stage: &mut Stage) {
