@@ -7,6 +7,7 @@ import csv
 import os
 import random
 import re
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
@@ -91,6 +92,32 @@ def test_a_writer_at_full_speed(tmp_path: Path) -> None:
         for name, ports in ("with", cache), ("without", plain):
             pushed = sum(metric(port, 'repairs_total.kind="anti_entropy".') for port in ports)
             print(f"{name} eviction, anti-entropy sent {pushed / evicted:.1%} of the evicted count")
+
+
+def steady_p99_ms(ports: list[int], name: str) -> float:
+    """Writes a tenth of the target a minute, for one cycle of eviction. Times another bucket."""
+    cache, other = Redis("127.0.0.1", ports[0]), Redis("127.0.0.1", ports[1], db=1)
+    began, written, seconds = time.monotonic(), 0, []
+    while written < KEYS // 8:
+        due, writes = int((time.monotonic() - began) * KEYS / 600), cache.pipeline(False)
+        for number in range(written, due):
+            writes.set(f"{name}{number}", "v" * VALUE_BYTES)
+        writes.execute()
+        written, sent = due, time.monotonic()
+        other.set(f"session{written % 1_000}", "v" * VALUE_BYTES)
+        seconds.append(time.monotonic() - sent)
+    return sorted(seconds)[len(seconds) * 99 // 100] * 1_000
+
+
+def test_another_bucket_beside_a_steady_writer(tmp_path: Path) -> None:
+    with cluster(tmp_path / "plain", None) as plain, cluster(tmp_path / "cache", KEYS) as cache:
+        for ports in plain, cache:
+            write(ports[0], 0, KEYS * 99 // 100, 64)
+        for name in "first", "second":
+            theirs, ours = steady_p99_ms(plain, name), steady_p99_ms(cache, name)
+            evicted = metric(cache[0], "cache_evicted_keys_total")
+            print(f"p99 elsewhere {ours / theirs:.2f} of {theirs:.1f} ms, {evicted:.0f} evicted")
+            assert evicted > KEYS / 10
 
 
 def hit_rate(client: Redis, trace: list[int]) -> tuple[float, int]:
