@@ -27,6 +27,7 @@ use crate::data::record::{Record, is_indexed, state_hash};
 use crate::node::Node;
 use crate::placement::layout::{Duty, Slot};
 use crate::serve::admission;
+use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
 use crate::shared::outbox::Release;
@@ -170,15 +171,7 @@ impl Node {
         key: &Key,
         state: &State,
     ) -> Result<Result<(), Refusal>, StoreError> {
-        // A member that leaves reports that it has no hints, and a joiner that it has none of its partition.
-        // That must stay true.
-        let joins = |slot: &Slot| slot.joiner().is_some_and(|joiner| joiner.node == self.shared.me());
-        let leaves = self.shared.layout.as_ref().is_some_and(|layout| layout.duty(self.shared.me()) == Duty::Leave);
-        // It reports nothing while it has the partition. Without a hint, a failed put could then survive only in other regions.
-        let may_have_crossed = !planted(Bug::LeaverDropsSharedHints)
-            && self.shared.is_shared(key)
-            && self.shared.stores(self.shared.partition_of(key));
-        if (leaves && !may_have_crossed) || self.shared.moving(self.shared.partition_of(key)).iter().any(joins) {
+        if refuses_hints_for_a_move(&self.shared, key) {
             return Ok(Err(Refusal::NotOwner));
         }
         if self.shared.may_evict(key, state) {
@@ -304,4 +297,14 @@ fn cause_of(replicate: &Replicate) -> Cause {
         Purpose::Merge(from) => Cause::Region { from, hash: state_hash(&replicate.state) },
         Purpose::Repair | Purpose::Handoff | Purpose::AntiEntropy => Cause::Repair,
     }
+}
+
+/// A member that leaves reports that it has no hints, and a joiner that it has none of its partition. That must stay true.
+fn refuses_hints_for_a_move(shared: &Shared, key: &Key) -> bool {
+    let partition = shared.partition_of(key);
+    let joins = |slot: &Slot| slot.joiner().is_some_and(|joiner| joiner.node == shared.me());
+    let leaves = shared.layout.as_ref().is_some_and(|layout| layout.duty(shared.me()) == Duty::Leave);
+    // It reports nothing while it has the partition. Without a hint, a failed put could then survive only in other regions.
+    let may_have_crossed = shared.is_shared(key) && shared.stores(partition) && !planted(Bug::LeaverDropsSharedHints);
+    (leaves && !may_have_crossed) || shared.moving(partition).iter().any(joins)
 }
