@@ -72,11 +72,11 @@ impl Outcome {
 
     /// Fails the scenario if requests failed.
     ///
-    /// Those that a measured stall explains may fail. On a machine that is only slow, all attempts of a request may be
-    /// late too. So one may fail for every ten late first attempts, but never more than one in a hundred.
+    /// Those that a measured stall explains may fail, up to one in twenty. On a machine that is only slow, all attempts of
+    /// a request may be late too. So one may fail for every ten late first attempts, up to one in a hundred.
     pub fn must_not_fail(&self, why: &str) {
         let Outcome { ok, failed, late, stalled, .. } = *self;
-        let allowed = (late / 10).min((ok + failed) / 100).max(stalled.min(late));
+        let allowed = (late / 10).min((ok + failed) / 100).max(stalled.min(late).min((ok + failed) / 20));
         if failed > 0 {
             say(format!("{late} first attempts were late, and stalls of this machine can explain {stalled} failures"));
         }
