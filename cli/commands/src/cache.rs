@@ -5,7 +5,7 @@
 use driftkv_admin::ask;
 use driftkv_admin::view::View;
 use driftkv_operator::spec::TARGET_REFUSED;
-use driftkv_proto::v1::{CacheEdit, CacheTarget, EditLayoutRequest};
+use driftkv_proto::v1::{Cache, CacheEdit, CacheTarget, EditLayoutRequest};
 
 use crate::args::cache::CacheCommand;
 use crate::endpoints::Endpoints;
@@ -67,6 +67,23 @@ async fn check_at_all_members(view: &View, dry_run: &EditLayoutRequest) -> Resul
         }
     }
     Ok(())
+}
+
+/// A warning for each target that has changed since `before`, because a region was given up.
+pub async fn inherited_targets(before: &View) -> String {
+    if before.layout.caches.is_empty() {
+        return String::new();
+    }
+    let after = View::look(&before.asked).await.map(|view| view.layout.caches).unwrap_or_default();
+    let has_changed =
+        |now: &&Cache| before.layout.caches.iter().any(|old| old.bucket == now.bucket && old.target != now.target);
+    let line = |cache: &Cache| {
+        format!(
+            "warning: {}, because the regions had different targets. Set a new one as docs/cache.md shows\n",
+            describe(&cache.bucket, cache.target)
+        )
+    };
+    after.iter().filter(has_changed).map(line).collect()
 }
 
 /// Says what a bucket with this target does.

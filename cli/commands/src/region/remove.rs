@@ -44,8 +44,9 @@ pub async fn run(args: &RemoveArgs, endpoints: &Endpoints) -> Result<(), Failure
     };
     order(endpoints, request).await?;
     style::print_text(&format!(
-        "{name} is given up, and {what}\nonly a new cluster can take its place; in a manifest, its entry needs `gone: {}`\n",
-        hex(&id)
+        "{name} is given up, and {what}\nonly a new cluster can take its place; in a manifest, its entry needs `gone: {}`\n{}",
+        hex(&id),
+        crate::cache::inherited_targets(&view).await
     ))
 }
 

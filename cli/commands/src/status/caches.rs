@@ -8,7 +8,9 @@ use crate::style::{bytes, count, duration, word};
 
 /// One line for each.
 pub fn remarks(layout: &Layout, known: &[&StatusReply]) -> Vec<String> {
-    summarize(layout, known).iter().map(line).collect()
+    let stopped = layout.caches.iter().filter(|cache| cache.target.is_none());
+    let stopped = stopped.map(|cache| format!("cache {}: no longer evicts", word(cache.bucket.as_bytes())));
+    summarize(layout, known).iter().map(line).chain(stopped).collect()
 }
 
 fn line(cache: &CacheStatus) -> String {

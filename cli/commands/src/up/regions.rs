@@ -169,6 +169,8 @@ async fn turn(plan: &Plan, declared: &Declaration, drains: &mut Drains) -> Resul
         let request = EditLayoutRequest { regions, regions_gone: regions_gone.clone(), ..EditLayoutRequest::default() };
         region::propose(&view, request).await?;
     }
+    let remarks =
+        if regions_gone.is_empty() { remarks } else { remarks + &crate::cache::inherited_targets(&view).await };
     let given_up = regions_gone.iter().filter_map(|id| regions::with_id(&view.layout, id));
     let given_up =
         given_up.map(|gone| format!("region {}, cluster {}, is given up\n", gone.name, hex(&gone.cluster_id)));

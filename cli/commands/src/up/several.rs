@@ -201,7 +201,7 @@ impl Company {
 /// A put in the first region, and a get in one that shares its bucket.
 fn example(plans: &[Plan]) -> Option<Vec<String>> {
     let first = plans.first()?;
-    let bucket = first.spec.buckets.iter().find(|bucket| !bucket.regions.is_empty())?;
+    let bucket = first.spec.buckets.iter().find(|bucket| !bucket.regions.is_empty() && bucket.evict_above.is_none())?;
     let name = bucket.regions.first()?;
     let other = plans.iter().find(|plan| plan.spec.region.as_ref() == Some(name))?;
     let key = crate::key::Key { bucket: bucket.name.clone(), bytes: "greeting".into() }.words();

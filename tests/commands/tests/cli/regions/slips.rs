@@ -118,3 +118,14 @@ fn a_redis_database_with_counters_is_shared_only_with_per_region() {
     let text = sharing("eu", "us", &format!("address: '{nobody}'")) + redis;
     run(&["up", "--dry-run", "-f", "-"], up.directory.path(), text.as_bytes()).ended(2).reports(&["PerRegion"]);
 }
+
+#[test]
+fn a_target_that_a_region_has_held_back_does_not_begin_when_that_is_given_up() {
+    let (eu, us) = linked(1);
+    say(&eu, "cache set carts --keys 10").ended(0);
+    let remove = format!("region remove us --cluster-id {} --accept-loss", cluster_id(&us));
+    say(&eu, &remove).ended(0).shows(&["warning: the bucket carts no longer evicts"]);
+    say(&eu, "status").shows(&["cache carts: no longer evicts"]);
+    say(&eu, "cache set carts --keys 10").ended(0);
+    say(&eu, "status").shows(&["cache carts: 0 of 10 keys"]);
+}
