@@ -21,11 +21,11 @@ from stores import METRICS_OFFSET, REDIS_OFFSET, node_pid, nodes, valkey, valkey
 
 KEYS = int(os.environ.get("CACHE_KEYS", "100000"))
 LAP_KEYS = min(KEYS, 500_000)
+OTHER_KEYS = LAP_KEYS // 80
 VALUE_BYTES = 256
 
 
 class Lap(NamedTuple):
-    cpu_us: float
     p99_ms: float
     fills: list[float]
 
@@ -62,27 +62,34 @@ def write(port: int, database: int, count: int, connections: int) -> float:
 
 def lap(ports: list[int]) -> Lap:
     """Writes to the cache, while one connection writes to another bucket."""
-    before, fills, others = process_figure(ports, 13, 14), [], LAP_KEYS // 80
+    fills = []
     with ThreadPoolExecutor(2) as threads:
         writing = threads.submit(write, ports[0], 0, LAP_KEYS, 64)
-        other = threads.submit(write, ports[1], 1, others, 1)
+        other = threads.submit(write, ports[1], 1, OTHER_KEYS, 1)
         while wait([writing], timeout=0.25).not_done:
             fills.append(metric(ports[0], "cache_used_ratio"))
         writing.result()
-    seconds = (process_figure(ports, 13, 14) - before) / os.sysconf("SC_CLK_TCK")
-    return Lap(seconds * 1e6 / (LAP_KEYS + others), other.result(), fills)
+    return Lap(other.result(), fills)
+
+
+def cpu_us(ports: list[int]) -> float:
+    return process_figure(ports, 13, 14) * 1e6 / os.sysconf("SC_CLK_TCK")
 
 
 def test_a_writer_at_full_speed(tmp_path: Path) -> None:
     with cluster(tmp_path / "plain", None) as plain, cluster(tmp_path / "cache", KEYS) as cache:
-        for ports in plain, cache:
+        for ports in cache, plain:
             write(ports[0], 0, KEYS * 5 // 4, 64)
         for _ in range(3):
-            theirs, ours = lap(plain), lap(cache)
+            # A sweep goes on during the other cluster's lap, so both laps count for both clusters.
+            our_start, their_start = cpu_us(cache), cpu_us(plain)
+            ours, theirs = lap(cache), lap(plain)
+            our_us, their_us = cpu_us(cache) - our_start, cpu_us(plain) - their_start
             memory = process_figure(cache[:1], 23) * os.sysconf("SC_PAGESIZE") >> 20
             disk = int(metric(cache[0], r"log_bytes\S+")) >> 20
             print(
-                f"processor time {ours.cpu_us / theirs.cpu_us:.2f} of {theirs.cpu_us:.0f} us,",
+                f"processor time {our_us / their_us:.2f}",
+                f"of {their_us / (LAP_KEYS + OTHER_KEYS):.0f} us,",
                 f"p99 elsewhere {ours.p99_ms / theirs.p99_ms:.2f} of {theirs.p99_ms:.0f} ms,",
                 f"size {min(ours.fills):.2f} to {max(ours.fills):.2f} targets,",
                 f"a node has {memory} MiB in memory and {disk} MiB on disk",
