@@ -352,6 +352,7 @@ pub enum Bug {
     HorizonEndsRound, // Each horizon cancels the open round of reaping.
     EvictedKeyGetsTombstone, // The delete of an evicted key stores a record behind the horizon.
     LeaverDropsSharedHints, // A member that leaves keeps no hint of a put that it sends to other regions.
+    OnlyHorizonsBeginSweeps, // A record that falls behind the horizon after the sweep stays.
     SweepMissesWrites, // A sweep knows only the births that the last one has read.
     TargetGoesWithRegion, // A smaller target comes into force when the region with the larger one is given up.
     ReclaimsByOneClock, // Expired values are covered by the clock of one owner.

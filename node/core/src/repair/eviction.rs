@@ -58,6 +58,8 @@ struct Progress {
     horizon: u64,
     /// When that has come, or a higher one was proposed.
     raised_at: Option<Time>,
+    /// When the last sweep began.
+    swept_at: Time,
     task: Option<Task>,
 }
 
@@ -108,10 +110,15 @@ impl Eviction {
             let interval_ms = shared.settings.horizon_interval_ms / if fill > FILL_URGENT { URGENT_SPEED } else { 1 };
             // A sweep that began anew with each horizon might never reach the end of the ring.
             if declared.horizon > cache.horizon && !matches!(cache.task, Some(Task::Sweep(_))) {
-                *cache = Progress { horizon: declared.horizon, raised_at: Some(now), task: Some(Task::BeginSweep) };
+                (cache.horizon, cache.raised_at, cache.task) = (declared.horizon, Some(now), Some(Task::BeginSweep));
                 self.are_hints_due = !planted(Bug::EvictedHintsStay);
             } else if fill <= 1.0 {
                 cache.task.take_if(|task| matches!(task, Task::Sample(..) | Task::Propose(_)));
+                if shared.caches.get(bucket).is_some_and(|it| it.needs_sweep)
+                    && cache.swept_at.until(now) >= interval_ms
+                {
+                    cache.task.get_or_insert(Task::BeginSweep);
+                }
             } else if cache.task.is_none() && cache.raised_at.is_none_or(|at| at.until(now) >= interval_ms) {
                 cache.task = Some(Task::Sample(Walk::from(shared.mixed(now.0)), Vec::new()));
             }
@@ -154,7 +161,10 @@ impl Progress {
         match &mut self.task {
             Some(Task::BeginSweep) => {
                 let (keys, _) = replica.quotas.size_of_cache(replica.shared, bucket);
-                replica.shared.caches.entry(bucket.to_owned()).or_default().births.begin_sweep(keys, self.horizon);
+                self.swept_at = replica.shared.now();
+                let activity = replica.shared.caches.entry(bucket.to_owned()).or_default();
+                activity.needs_sweep = false;
+                activity.births.begin_sweep(keys, self.horizon);
                 // All nodes begin at the same place, so that their hash trees differ only briefly.
                 self.task = Some(Task::Sweep(Walk::from(0)));
             }

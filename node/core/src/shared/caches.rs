@@ -19,6 +19,9 @@ pub(crate) struct CacheActivity {
     /// The dropped records that had a value.
     pub(crate) evicted: u64,
     pub(crate) births: OldestBirths,
+    /// Whether a record has been left behind the horizon since the last sweep began. Reaping does that when it takes
+    /// the newest birth from a record, and so does a sweep that may not write.
+    pub(crate) needs_sweep: bool,
     /// By how much the horizons have been ahead of the driver's time.
     lead_ms: u64,
 }
@@ -41,10 +44,12 @@ impl Shared {
 
     /// This node has a record of `key` with this state, which a later sweep must find.
     pub(crate) fn note_birth(&mut self, key: &Key, state: &State) {
+        let horizon = self.horizon_of(key);
         if let Some(cache) = self.cache_activity(key).filter(|_| key.is_redis())
             && let Some(born) = newest_birth(state)
         {
             cache.births.note((key.position() >> 64) as u64, born);
+            cache.needs_sweep |= born < horizon && !planted(Bug::OnlyHorizonsBeginSweeps);
         }
     }
 

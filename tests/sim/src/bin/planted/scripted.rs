@@ -184,6 +184,7 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     (Bug::TargetGoesWithRegion, Invariant::OnlyOldKeysGo, "the_region_with_the_larger_target_is_given_up"),
     (Bug::TargetGoesWithRegion, Invariant::OnlyOldKeysGo, "a_region_with_the_smaller_target_is_restored"),
     (Bug::EvictedKeyGetsTombstone, Invariant::RoomIsMade, "a_key_is_deleted_that_only_other_owners_have_not_swept"),
+    (Bug::OnlyHorizonsBeginSweeps, Invariant::RoomIsMade, "reaping_takes_the_newest_birth_after_the_sweep"),
     (Bug::LeaverDropsSharedHints, Invariant::RegionsConverge, "a_put_fails_at_a_leaving_member_and_crosses"),
     (Bug::EvictedHintsStay, Invariant::RoomIsMade, "a_node_returns_with_a_deleted_key_and_the_old_horizon"),
     (Bug::ReceiptIgnoresState, Invariant::ReplacedStaysGone, "a_slow_clock_deletes_a_key_that_a_fast_one_has_written"),

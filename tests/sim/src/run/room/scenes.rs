@@ -34,6 +34,7 @@ scenes! {
     a_put_fails_at_a_leaving_member_and_crosses: Room((2, 1), ONE),
     a_key_is_deleted_that_only_other_owners_have_not_swept: Room(THREE),
     horizons_come_more_often_than_a_round_of_reaping_ends: Room(THREE),
+    reaping_takes_the_newest_birth_after_the_sweep: Room(THREE, ONE),
     a_delete_is_evicted_before_it_has_crossed: Room(ONE, ONE),
     another_region_has_no_target_and_then_a_larger_one: Room(ONE, ONE),
     the_region_with_the_larger_target_is_given_up: Room(ONE, ONE),
@@ -168,6 +169,31 @@ fn a_key_is_deleted_that_only_other_owners_have_not_swept(stage: &mut Stage) {
     stage.expect(RoomIsMade, left < count(stage, 1), "only the node without a hold has swept");
     (0..KEYS).for_each(|number| run(stage, 0, number, "DEL"));
     stage.expect(RoomIsMade, count(stage, 0) == left, "the deletes leave no tombstones");
+}
+
+fn reaping_takes_the_newest_birth_after_the_sweep(stage: &mut Stage) {
+    (0..2).for_each(|cluster| declare(stage, cluster, KEYS));
+    stage.wait(REST_MS);
+    stage.world.cut_regions(0, 1, Cut::Broken);
+    fill(stage, 0, 0..KEYS - 1);
+    stage.wait(1_000);
+    // Only many dead writers are worth a round of reaping.
+    for _ in 0..8 {
+        stage.world.restart(3);
+        fill(stage, 3, 0..1);
+        run(stage, 3, 0, "DEL");
+    }
+    stage.world.recover();
+    stage.world.crash(2);
+    stage.wait(REST_MS);
+    fill(stage, 0, KEYS..KEYS + 2);
+    stage.wait(REST_MS);
+    let is_stored = |stage: &Stage| keys_at(&stage.world, 0).any(|stored| stored == key(0));
+    let is_hidden = !shows(stage, 0, 0);
+    stage.expect(OnlyOldKeysGo, is_hidden && is_stored(stage), "only the delete keeps the evicted record");
+    stage.world.start(2);
+    stage.wait(2 * REST_MS);
+    stage.expect(RoomIsMade, !is_stored(stage), "the record goes once the delete is reaped");
 }
 
 /// The joiner has copied the partitions before these puts, so only hints can bring them there.
