@@ -158,6 +158,7 @@ fn edited(mut layout: Layout, request: &EditLayoutRequest) -> Layout {
     for CacheEdit { bucket, target, .. } in request.caches.clone() {
         layout.caches.retain(|cache| cache.bucket != bucket);
         layout.caches.push(Cache { bucket, target, horizon_ms: 0 });
+        layout.decided = layout.version + 1;
     }
     layout.regions = request.regions.clone().or(layout.regions);
     dismiss(&mut layout, &request.lost, true);

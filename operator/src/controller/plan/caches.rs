@@ -15,13 +15,19 @@ use crate::crd::KVClusterStatus;
 /// The refusal of a slip ends with this. The status keeps it, so that the same spec is not ordered again.
 const FINAL: &str = " Change the spec to try again.";
 
-/// The next step. `None`: the layout has the targets of the spec, or the nodes form no cluster.
+/// The next step. `None`: the nodes have the targets of the spec, or they form no cluster.
 pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
     let layout = inputs.observed.layout.as_ref().filter(|_| *formation == Formation::Formed)?;
     // Old volumes and restored ones have the id of another KVCluster.
     let is_first =
         inputs.cluster.metadata.generation == Some(1) && hex(&layout.cluster_id) == inputs.uid().replace('-', "");
-    let caches = Some(inputs.cluster.spec.cache_edits(layout, is_first)).filter(|edits| !edits.is_empty())?;
+    let caches = inputs.cluster.spec.cache_edits(layout, is_first);
+    if caches.is_empty() {
+        // A node that was away serves before it hears of a new target. Horizons are no decisions, and need no wait.
+        let (_, late) =
+            serving(inputs).find(|(_, node)| !layout.caches.is_empty() && node.layout_version < layout.decided)?;
+        return Some(Step::wait(Reason::ChangingCaches, format!("{} does not have the newest layout yet.", late.name)));
+    }
     let buckets = Vec::from_iter(caches.iter().map(|edit| edit.bucket.as_str())).join(", ");
     let message = format!("The nodes are told the evictAbove of {buckets:.200}.");
     let conditions = inputs.cluster.status.iter().flat_map(|status| &status.conditions);

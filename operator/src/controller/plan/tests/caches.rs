@@ -48,3 +48,16 @@ fn a_slip_is_ordered_again_only_after_a_change_of_the_spec() {
         assert!(ordered(&world).is_some());
     }
 }
+
+#[test]
+fn ready_waits_for_a_node_that_has_missed_a_target_but_not_for_a_horizon() {
+    let (mut world, target) = (with_cache(), Some(CacheTarget { keys: 5, bytes: 0 }));
+    let layout = world.observed.layout.as_mut().unwrap();
+    layout.caches = vec![Cache { bucket: "pages".into(), target, horizon_ms: 0 }];
+    (layout.decided, layout.version) = (2, 3);
+    world.observed.nodes.values_mut().for_each(|node| node.layout_version = 2);
+    assert_eq!(said(&world.plan(), "Ready"), "True/QuorumServing");
+    world.node(1).layout_version = 1;
+    assert_eq!(said(&world.plan(), "Ready"), "False/ChangingCaches");
+    assert_eq!(ordered(&world), None);
+}
