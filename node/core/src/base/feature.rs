@@ -49,6 +49,8 @@ pub enum Feature {
     Eviction,
     /// Covering expired values while reaping is blocked.
     Reclaiming,
+    /// The messages that scripts publish, which travel with their replies.
+    ScriptMessages,
 }
 
 impl Feature {
@@ -67,7 +69,7 @@ impl Feature {
             | Feature::ClockTicks => 5,
             Feature::Surveys | Feature::Refills => 6,
             Feature::JointExpiry | Feature::FloatCounts | Feature::MemoryUsage => 6,
-            Feature::Eviction | Feature::Reclaiming => 6,
+            Feature::Eviction | Feature::Reclaiming | Feature::ScriptMessages => 6,
         }
     }
 }

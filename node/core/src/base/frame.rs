@@ -30,6 +30,13 @@ pub enum Frame {
     Set(Vec<Frame>),
     /// Names and values in turn.
     Map(Vec<Frame>),
+    /// The text of a floating-point number.
+    Double(Bytes),
+    /// Members and their scores or values in turn. RESP3 makes an array of each pair.
+    Pairs(Vec<Frame>),
+    /// What a subscriber gets without asking. After the replies of a transaction, it is a channel and a message that a
+    /// script has published.
+    Push(Vec<Frame>),
 }
 
 impl Frame {
@@ -68,8 +75,16 @@ impl Frame {
         size_of::<Frame>()
             + match self {
                 Frame::Nil | Frame::NilArray | Frame::Integer(_) => 0,
-                Frame::Status(bytes) | Frame::Error(bytes) | Frame::Bulk(bytes) | Frame::Verbatim(bytes) => bytes.len(),
-                Frame::Array(items) | Frame::Set(items) | Frame::Map(items) => items.iter().map(Frame::size).sum(),
+                Frame::Status(bytes)
+                | Frame::Error(bytes)
+                | Frame::Bulk(bytes)
+                | Frame::Verbatim(bytes)
+                | Frame::Double(bytes) => bytes.len(),
+                Frame::Array(items)
+                | Frame::Set(items)
+                | Frame::Map(items)
+                | Frame::Pairs(items)
+                | Frame::Push(items) => items.iter().map(Frame::size).sum(),
             }
     }
 
@@ -80,10 +95,16 @@ impl Frame {
             match frame {
                 Frame::Nil | Frame::NilArray => {}
                 Frame::Integer(number) => out.put_i64(*number),
-                Frame::Status(bytes) | Frame::Error(bytes) | Frame::Bulk(bytes) | Frame::Verbatim(bytes) => {
-                    put_bytes(out, bytes)
-                }
-                Frame::Array(items) | Frame::Set(items) | Frame::Map(items) => Frame::write_all(items, out),
+                Frame::Status(bytes)
+                | Frame::Error(bytes)
+                | Frame::Bulk(bytes)
+                | Frame::Verbatim(bytes)
+                | Frame::Double(bytes) => put_bytes(out, bytes),
+                Frame::Array(items)
+                | Frame::Set(items)
+                | Frame::Map(items)
+                | Frame::Pairs(items)
+                | Frame::Push(items) => Frame::write_all(items, out),
             }
         }
     }
@@ -100,6 +121,9 @@ impl Frame {
             Frame::Set(_) => 7,
             Frame::Map(_) => 8,
             Frame::Verbatim(_) => 9,
+            Frame::Double(_) => 10,
+            Frame::Pairs(_) => 11,
+            Frame::Push(_) => 12,
         }
     }
 
@@ -119,6 +143,9 @@ impl Frame {
                 7 => Frame::Set(Frame::read_all(r, depth + 1)?),
                 8 => Frame::Map(Frame::read_all(r, depth + 1)?),
                 9 => Frame::Verbatim(r.bytes()?),
+                10 => Frame::Double(r.bytes()?),
+                11 => Frame::Pairs(Frame::read_all(r, depth + 1)?),
+                12 => Frame::Push(Frame::read_all(r, depth + 1)?),
                 _ => return Err(Malformed("unknown kind of reply")),
             })
         };

@@ -79,7 +79,8 @@ pub struct Snapshot {
 pub enum Outcome {
     /// It was a read.
     Read(Snapshot),
-    /// The transaction has run. There is one reply for each of its steps.
+    /// The transaction has run. There is one reply for each of its steps, and then a [`Frame::Push`] for each message
+    /// that its scripts have published.
     Ran(Vec<Frame>),
     /// The transaction has not run, because its key has changed since it was watched.
     Aborted,

@@ -51,7 +51,10 @@ impl Shared {
 
     /// Says which holder of `bucket` is not known to have the feature, and what to do.
     pub(crate) fn holder_without(&self, feature: Feature, bucket: &[u8]) -> Option<String> {
-        let lacking = self.holder_levels(bucket).filter(|(.., level)| *level < feature.level());
+        // Messages do not cross regions.
+        let is_concerned = |kind: &str| kind == "node" || feature != Feature::ScriptMessages;
+        let lacking =
+            self.holder_levels(bucket).filter(|(kind, _, level)| *level < feature.level() && is_concerned(kind));
         let (kind, name, level) = lacking.max_by_key(|(.., level)| *level)?;
         Some(match level {
             0 => format!("the {kind} {name} has not said yet which release it runs; bring it back first"),

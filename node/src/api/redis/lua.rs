@@ -191,8 +191,10 @@ fn to_lua(lua: &Lua, reply: Frame, budget: &Budget) -> mlua::Result<Value> {
         Frame::Status(text) => field("ok", text),
         Frame::Error(text) => field("err", text),
         Frame::Integer(number) => Ok(Value::Number(number as f64)),
-        Frame::Bulk(bytes) | Frame::Verbatim(bytes) => lua.create_string(bytes).map(Value::String),
-        Frame::Array(items) | Frame::Set(items) | Frame::Map(items) => {
+        Frame::Bulk(bytes) | Frame::Verbatim(bytes) | Frame::Double(bytes) => {
+            lua.create_string(bytes).map(Value::String)
+        }
+        Frame::Array(items) | Frame::Set(items) | Frame::Map(items) | Frame::Pairs(items) | Frame::Push(items) => {
             let table = lua.create_table()?;
             items.into_iter().try_for_each(|item| table.raw_push(to_lua(lua, item, budget)?))?;
             Ok(Value::Table(table))

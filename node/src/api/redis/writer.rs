@@ -20,7 +20,8 @@ pub(super) fn write(out: &mut Vec<u8>, frame: &Frame, protocol: Protocol) {
         Frame::Status(text) => return line(out, b'+', text),
         Frame::Error(text) => return line(out, b'-', text),
         Frame::Integer(value) => return number(out, ':', *value),
-        Frame::Bulk(bytes) | Frame::Verbatim(bytes) => {
+        Frame::Double(text) if is_new => return line(out, b',', text),
+        Frame::Bulk(bytes) | Frame::Verbatim(bytes) | Frame::Double(bytes) => {
             let (sign, format) = if is_new && matches!(frame, Frame::Verbatim(_)) { ('=', "txt:") } else { ('$', "") };
             number(out, sign, (format.len() + bytes.len()) as i64);
             out.extend_from_slice(format.as_bytes());
@@ -29,7 +30,18 @@ pub(super) fn write(out: &mut Vec<u8>, frame: &Frame, protocol: Protocol) {
         }
         Frame::Set(items) if is_new => ('~', items.len(), items),
         Frame::Map(items) if is_new => ('%', items.len() / 2, items),
-        Frame::Array(items) | Frame::Set(items) | Frame::Map(items) => ('*', items.len(), items),
+        Frame::Push(items) if is_new => ('>', items.len(), items),
+        Frame::Pairs(items) if is_new => {
+            number(out, '*', items.len() as i64 / 2);
+            for pair in items.chunks(2) {
+                number(out, '*', 2);
+                pair.iter().for_each(|item| write(out, item, protocol));
+            }
+            return;
+        }
+        Frame::Array(items) | Frame::Set(items) | Frame::Map(items) | Frame::Pairs(items) | Frame::Push(items) => {
+            ('*', items.len(), items)
+        }
     };
     number(out, sign, count as i64);
     items.iter().for_each(|item| write(out, item, protocol));

@@ -35,6 +35,9 @@ pub(super) struct Draft {
     pub(super) default_expires_ms: Option<u64>,
     /// Whether the running command has replaced the key, or has found none.
     pub(super) is_new: bool,
+    /// What its scripts have published, and the size of that.
+    pub(super) messages: Vec<Frame>,
+    pub(super) message_bytes: usize,
     /// The size of `value`.
     bytes: usize,
 }
@@ -90,6 +93,8 @@ impl Draft {
             match_steps: 0,
             default_expires_ms: None,
             is_new: false,
+            messages: Vec::new(),
+            message_bytes: 0,
             bytes,
         }
     }
@@ -151,6 +156,8 @@ impl Draft {
             match_steps: self.match_steps,
             default_expires_ms: self.default_expires_ms,
             is_new: true,
+            messages: std::mem::take(&mut self.messages),
+            message_bytes: self.message_bytes,
             ..next
         };
         Ok(())

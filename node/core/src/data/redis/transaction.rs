@@ -213,6 +213,7 @@ fn call_from_script(draft: &mut Draft, context: Context, key: Option<&Bytes>, mu
             None => command.call(words),
         },
         (None, b"PING", true) => return Frame::Status("PONG".into()),
+        (None, b"PUBLISH", _) => return publish(draft, context, words),
         (None, b"TIME", true) => {
             let parts = [draft.wall_ms / 1_000, draft.wall_ms % 1_000 * 1_000];
             return Frame::Array(parts.map(|part| Frame::Bulk(part.to_string().into())).into());
@@ -236,6 +237,23 @@ fn call_from_script(draft: &mut Draft, context: Context, key: Option<&Bytes>, mu
             call.combine.reply(call.steps.iter().map(run).collect())
         }
     }
+}
+
+/// Keeps a message for the listener, which sends it once the write is acknowledged. So nobody has received it yet.
+fn publish(draft: &mut Draft, context: Context, words: Vec<Bytes>) -> Frame {
+    if words.len() != 2 {
+        return Frame::wrong_arity("PUBLISH");
+    }
+    if let Some(why) = (context.holder_without)(Feature::ScriptMessages) {
+        return draft.exceed(format_args!("PUBLISH in a script is not available yet: {why}"));
+    }
+    let message = Frame::Push(words.into_iter().map(Frame::Bulk).collect());
+    draft.message_bytes += message.size();
+    if draft.message_bytes > context.limits.value_bytes_max as usize + SCRIPT_REPLY_BYTES_MORE {
+        return draft.exceed("the messages of the script are beyond the limit of driftkv, which is a key and 1 MiB");
+    }
+    draft.messages.push(message);
+    Frame::Integer(0)
 }
 
 impl Transaction {
@@ -314,7 +332,8 @@ impl Transaction {
         }
         let mut draft = Draft::new(view.value.clone(), author.wall_ms, context.limits, author.actor != LEADER);
         draft.default_expires_ms = author.expires_ms;
-        let replies = self.run(&mut draft, context)?;
+        let mut replies = self.run(&mut draft, context)?;
+        replies.append(&mut draft.messages);
         let has_more =
             |measure: fn(&Value) -> usize| draft.value.as_ref().map(measure) > view.value.as_ref().map(measure);
         let has_grown = has_more(Value::size) || has_more(|value| value.fields.len());
