@@ -70,6 +70,7 @@ func (b *Bucket) list(ctx context.Context, prefix string, l listing, s *settings
 				return unary(ctx, a, a.conn.kv.List, &pb.ListRequest{
 					Bucket: b.name, Prefix: []byte(prefix), PageToken: token,
 					R: uint32(s.r), WithValues: l.hasValues, WithMaps: l.hasValues || l.hasMapKeys, WithRedis: l.hasValues,
+					WithRedisCollections: l.hasValues,
 				})
 			})
 			if err != nil {

@@ -413,6 +413,7 @@ fn node_json(status: &StatusReply) -> Value {
         "reaping": status.reaping.as_ref().map(reaping::json), "index": index,
         "quotas": limits::quotas_json(status), "caches": caches::json(status), "clients": limits::clients_json(status),
         "redisRefusals": redis::refusals_json(status), "redisErrors": redis::errors_json(status),
+        "sharedPops": redis::shared_pops_json(status),
         "largeKeys": redis::large_keys_json(status),
         "store": status.store.as_ref().map(store::json),
         "levels": survey::levels_json(status), "clockOffsetsMs": survey::clocks_json(status),

@@ -35,7 +35,7 @@ pub struct Notice {
 /// The notices for all these nodes together.
 pub fn notices(nodes: &[&StatusReply]) -> Vec<Notice> {
     let refusals = REASONS.into_iter().filter_map(|(reason, title)| refusals(nodes, reason, title));
-    refusals.chain(large_keys(nodes)).chain(error_codes(nodes)).collect()
+    refusals.chain(shared_pops(nodes)).chain(large_keys(nodes)).chain(error_codes(nodes)).collect()
 }
 
 fn refusals(nodes: &[&StatusReply], reason: Reason, title: &str) -> Option<Notice> {
@@ -54,6 +54,21 @@ fn refusals(nodes: &[&StatusReply], reason: Reason, title: &str) -> Option<Notic
     let when = if is_recent { "" } else { "; none in the last 15 minutes" };
     let is_urgent = is_recent && !matches!(reason, Reason::Probe | Reason::Unknown);
     Some(Notice { text: format!("{title}: {names}{when}"), is_urgent })
+}
+
+fn shared_pops(nodes: &[&StatusReply]) -> impl Iterator<Item = Notice> {
+    let mut sums = BTreeMap::<String, u64>::new();
+    for pops in nodes.iter().flat_map(|node| &node.shared_pops) {
+        let sum = sums.entry(quoted(pops.bucket.as_bytes())).or_default();
+        *sum = sum.saturating_add(pops.count);
+    }
+    sums.into_iter().map(|(bucket, sum)| {
+        let text = format!(
+            "Redis clients have popped from the bucket {bucket} ({sum}), which other regions share, so each region can \
+             pop the same element; keep queues in a database that is not shared"
+        );
+        Notice { text, is_urgent: true }
+    })
 }
 
 fn large_keys(nodes: &[&StatusReply]) -> Vec<Notice> {

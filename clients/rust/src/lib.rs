@@ -27,7 +27,7 @@
 //! - [`Client::put`] and [`Client::get`] write and read plain values. The map and the value of one
 //!   key have nothing to do with each other.
 //! - [`Client::list`] returns the keys of a bucket page by page, or those with a prefix. Set
-//!   `with_maps` to get maps too, and `with_redis` for the keys of the Redis API.
+//!   `with_maps` to get maps too, and `with_redis` and `with_redis_collections` for the keys of the Redis API.
 //! - [`Client::get_redis`] reads such a key, and [`Client::import_redis`] writes a whole one.
 //! - A [`Session`] has many requests in flight on one stream, and repeats none.
 //! - [`Client::watch`] waits for one change of a key, and a [`Watcher`] for one after another.

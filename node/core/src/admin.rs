@@ -165,6 +165,7 @@ impl Node {
             regions: self.regions.status(&self.shared, &self.hints),
             survey: self.surveys.status(&self.shared),
             index: self.admission.index.status(),
+            shared_pops: self.shared.shared_pops.clone(),
             large_keys: self.shared.large_keys(),
             quotas: self.quotas.usage(&self.shared),
             caches: eviction::status(&self.shared, &self.quotas),

@@ -8,6 +8,7 @@ pub(crate) mod flow;
 pub(crate) mod frame;
 pub mod id;
 pub mod planted;
+pub(crate) mod ranked;
 pub(crate) mod recent;
 pub(crate) mod script;
 pub(crate) mod settings;

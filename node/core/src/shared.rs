@@ -70,6 +70,8 @@ pub(crate) struct Shared {
     pub(crate) learned: Learned,
     pub(crate) clocks: BTreeMap<Incarnation, ClockReading>,
     pub(crate) caches: BTreeMap<String, CacheActivity>,
+    /// How many transactions have popped in each bucket that other regions share.
+    pub(crate) shared_pops: BTreeMap<Bytes, u64>,
     /// The protocol level that a write has missed in the layout (`features`).
     wanted_level: u32,
     pub(crate) layout: Option<Layout>,
@@ -111,6 +113,7 @@ impl Shared {
             learned: Learned::default(),
             clocks: BTreeMap::new(),
             caches: BTreeMap::new(),
+            shared_pops: BTreeMap::new(),
             wanted_level: 0,
             layout: None,
             ring: None,

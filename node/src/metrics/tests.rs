@@ -49,6 +49,7 @@ fn status() -> Status {
         caches: Vec::new(),
         quotas: Vec::new(),
         large_keys: Vec::new(),
+        shared_pops: Default::default(),
         mark: Default::default(),
         restore_floor: Default::default(),
         restoring: None,

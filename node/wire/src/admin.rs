@@ -272,6 +272,7 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
             bytes_max: status.index.bytes_max,
             is_full: status.index.is_full,
         }),
+        shared_pops: status.shared_pops.iter().map(shared_pops).collect(),
         large_keys: status.large_keys.iter().map(large_key).collect(),
         quotas: status.quotas.iter().cloned().map(quota_usage).collect(),
         caches: status.caches.iter().map(caches::status).collect(),
@@ -433,6 +434,10 @@ fn member_from_wire(member: v1::Member) -> Member {
         peer_address: member.peer_address,
         admin_address: member.admin_address,
     }
+}
+
+fn shared_pops((bucket, count): (&Bytes, &u64)) -> v1::SharedPops {
+    v1::SharedPops { bucket: String::from_utf8_lossy(bucket).into_owned(), count: *count }
 }
 
 fn large_key(LargeKey { key, limit, used, max }: &LargeKey) -> v1::LargeKey {

@@ -125,6 +125,8 @@ pub(super) fn redis_type(kind: Option<Type>) -> i32 {
         Some(Type::String) => v1::RedisType::String,
         Some(Type::Hash) => v1::RedisType::Hash,
         Some(Type::Set) => v1::RedisType::Set,
+        Some(Type::List) => v1::RedisType::List,
+        Some(Type::SortedSet) => v1::RedisType::SortedSet,
     })
 }
 

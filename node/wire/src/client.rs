@@ -181,24 +181,27 @@ fn restore(v1::RedisImport { r#type, entries, expires_at_ms, overwrites }: v1::R
         Ok(v1::RedisType::String) => Type::String,
         Ok(v1::RedisType::Hash) => Type::Hash,
         Ok(v1::RedisType::Set) => Type::Set,
+        Ok(v1::RedisType::List) => Type::List,
+        Ok(v1::RedisType::SortedSet) => Type::SortedSet,
         _ => {
             return Err(unknown(
                 "redis.type",
                 r#type,
-                "REDIS_TYPE_STRING (1) to REDIS_TYPE_SET (3), or 0 without entries",
+                "REDIS_TYPE_STRING (1) to REDIS_TYPE_SORTED_SET (5), or 0 without entries",
             ));
         }
     };
-    let (count, field) = (entries.len(), |entry: v1::Entry| match entry.what {
+    let field = |entry: v1::Entry| match entry.what {
         Some(v1::entry::What::Value(value)) => Some((entry.name, value)),
         _ => None,
-    });
+    };
     let expires_ms = (expires_at_ms > 0).then_some(expires_at_ms.min(i64::MAX.cast_unsigned()));
-    let value = Value { kind, fields: entries.into_iter().filter_map(field).collect(), expires_ms };
-    if value.fields.len() < count || !value.is_valid() {
-        let why = "each needs a name of its own and a value; a string has one with the empty name, and a set has empty values";
+    let fields = entries.into_iter().map(field).collect::<Option<_>>();
+    let Some(value) = fields.and_then(|fields| Value::imported(kind, fields, expires_ms)) else {
+        let why = "each needs a name of its own and a value; a string has one with the empty name, a set has empty values, \
+            a list has empty names, and a sorted set has numbers as values";
         return Err(Invalid::new("redis.entries", why));
-    }
+    };
     Ok(Step::Restore { value: Some(value), overwrites })
 }
 

@@ -31,6 +31,7 @@ pub struct Page {
     with_values: bool,
     with_maps: bool,
     with_redis: bool,
+    with_redis_collections: bool,
     limit: usize,
     /// What the client takes; 0 is no limit.
     reply_bytes_max: u32,
@@ -57,6 +58,7 @@ impl Page {
             reply_bytes_max,
             with_maps,
             with_redis,
+            with_redis_collections,
         } = request;
         let invalid = |field, why: String| Err(Invalid { field, why });
         if limit > LIMIT_MAX {
@@ -83,6 +85,7 @@ impl Page {
             with_values,
             with_maps,
             with_redis,
+            with_redis_collections,
             limit: if limit == 0 { LIMIT_DEFAULT } else { limit } as usize,
             reply_bytes_max,
             keys: Vec::new(),
@@ -101,7 +104,7 @@ impl Page {
     pub fn add(&mut self, Listed { keys, mut next }: Listed) -> Result<(), Invalid> {
         let Some(step) = self.next.take() else { return Ok(()) };
         for (key, shown) in keys {
-            self.check(&key)?;
+            self.check(&key, shown.as_ref())?;
             let listed = listed(&key, shown);
             let length = listed.encoded_len();
             let bytes = 1 + prost::length_delimiter_len(length) + length;
@@ -117,10 +120,15 @@ impl Page {
         Ok(())
     }
 
-    fn check(&self, key: &Key) -> Result<(), Invalid> {
+    fn check(&self, key: &Key, shown: Option<&Shown>) -> Result<(), Invalid> {
+        let is_collection = matches!(shown, Some(Shown::Redis(Some(value))) if value.kind.feature().is_some());
         let (field, kind) = match key {
             _ if key.is_map() && !self.with_maps => ("with_maps", "maps"),
             _ if key.is_redis() && !self.with_redis => ("with_redis", "Redis keys"),
+            // The export of release 0.4.0 would write them as maps.
+            _ if is_collection && !self.with_redis_collections => {
+                ("with_redis_collections", "Redis lists or sorted sets")
+            }
             _ => return Ok(()),
         };
         let why = format!(

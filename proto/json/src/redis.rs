@@ -17,7 +17,8 @@ pub struct RedisValue {
     /// Of a string: its value in base64, if that is not text.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
-    /// The fields of a hash, or the members of a set, which have only names.
+    /// The fields of a hash, or the members of a set, which have only names. The members of a sorted set have their
+    /// scores as values, and the elements of a list have only values.
     #[serde(skip_serializing_if = "Option::is_none")]
     entries: Option<Vec<Entry>>,
     /// When the key expires, in milliseconds since 1970. Missing: never.
@@ -34,6 +35,8 @@ pub enum RedisTypeName {
     String,
     Hash,
     Set,
+    List,
+    Zset,
 }
 
 impl RedisValue {
@@ -43,8 +46,10 @@ impl RedisValue {
         let Entry { value, value_base64, expires_at_ms, .. } = Entry::new(first);
         let bare = RedisValue { r#type: name, value: None, value_base64: None, entries: None, expires_at_ms };
         let entry = |entry: &v1::Entry| {
-            let what = entry.what.clone().filter(|_| name == RedisTypeName::Hash);
-            Entry::new(&v1::Entry { name: entry.name.clone(), what, expires_at_ms: 0 })
+            let what = entry.what.clone().filter(|_| name != RedisTypeName::Set);
+            let mut entry = Entry::new(&v1::Entry { name: entry.name.clone(), what, expires_at_ms: 0 });
+            entry.name.take_if(|_| name == RedisTypeName::List);
+            entry
         };
         Some(match name {
             RedisTypeName::String => RedisValue { value, value_base64, ..bare },
@@ -61,6 +66,8 @@ impl RedisTypeName {
             RedisType::String => Some(RedisTypeName::String),
             RedisType::Hash => Some(RedisTypeName::Hash),
             RedisType::Set => Some(RedisTypeName::Set),
+            RedisType::List => Some(RedisTypeName::List),
+            RedisType::SortedSet => Some(RedisTypeName::Zset),
         }
     }
 
@@ -70,6 +77,8 @@ impl RedisTypeName {
             RedisTypeName::String => "string",
             RedisTypeName::Hash => "hash",
             RedisTypeName::Set => "set",
+            RedisTypeName::List => "list",
+            RedisTypeName::Zset => "zset",
         }
     }
 }

@@ -123,7 +123,7 @@ pub struct RedisRead {
 pub struct Entry {
     /// The name, if it is text.
     #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<String>,
+    pub(crate) name: Option<String>,
     /// The name in base64, if it is not text.
     #[serde(skip_serializing_if = "Option::is_none")]
     name_base64: Option<String>,

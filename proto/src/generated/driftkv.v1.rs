@@ -122,6 +122,9 @@ pub struct ListRequest {
     /// The same for the keys of the Redis API.
     #[prost(bool, tag = "11")]
     pub with_redis: bool,
+    /// The same for those of them that are lists or sorted sets.
+    #[prost(bool, tag = "12")]
+    pub with_redis_collections: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListReply {
@@ -576,6 +579,10 @@ pub enum RedisType {
     Hash = 2,
     /// the names are the members, and the values are empty
     Set = 3,
+    /// the values are the elements in their order, and the names are empty
+    List = 4,
+    /// the names are the members in their order, and the values are their scores as text
+    SortedSet = 5,
 }
 impl RedisType {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -588,6 +595,8 @@ impl RedisType {
             Self::String => "REDIS_TYPE_STRING",
             Self::Hash => "REDIS_TYPE_HASH",
             Self::Set => "REDIS_TYPE_SET",
+            Self::List => "REDIS_TYPE_LIST",
+            Self::SortedSet => "REDIS_TYPE_SORTED_SET",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -597,6 +606,8 @@ impl RedisType {
             "REDIS_TYPE_STRING" => Some(Self::String),
             "REDIS_TYPE_HASH" => Some(Self::Hash),
             "REDIS_TYPE_SET" => Some(Self::Set),
+            "REDIS_TYPE_LIST" => Some(Self::List),
+            "REDIS_TYPE_SORTED_SET" => Some(Self::SortedSet),
             _ => None,
         }
     }
@@ -2836,6 +2847,8 @@ pub struct StatusReply {
     /// the buckets that evict
     #[prost(message, repeated, tag = "54")]
     pub caches: ::prost::alloc::vec::Vec<CacheStatus>,
+    #[prost(message, repeated, tag = "55")]
+    pub shared_pops: ::prost::alloc::vec::Vec<SharedPops>,
 }
 /// What one node knows of the releases and clocks of the members.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2944,7 +2957,7 @@ pub struct RegionReport {
 pub struct RedisErrors {
     #[prost(enumeration = "RedisErrorReason", tag = "1")]
     pub reason: i32,
-    /// a command such as "LPUSH", a part of Lua, or a limit such as "namesMax"
+    /// a command such as "XADD", a part of Lua, or a limit such as "namesMax"
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
@@ -2952,6 +2965,15 @@ pub struct RedisErrors {
     /// of the last one
     #[prost(uint64, tag = "4")]
     pub age_ms: u64,
+}
+/// The pops that a node has run in a bucket that other regions share. Each region can pop the same element.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedPops {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    /// since the process started
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
 }
 /// A map or a Redis key that has passed three quarters of a limit.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

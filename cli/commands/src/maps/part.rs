@@ -15,6 +15,10 @@ pub enum Part {
     Members,
     /// The field and the counter of one name.
     Name(Bytes),
+    /// The elements of a Redis list.
+    Elements,
+    /// The members of a sorted set, with their scores.
+    Scores,
     /// Everything.
     All,
 }
@@ -26,7 +30,7 @@ impl Part {
             Part::Counter => entry.name.is_empty() && entry::count(entry).is_some(),
             Part::Members => entry::value(entry).is_some(),
             Part::Name(name) => entry.name == *name,
-            Part::All => true,
+            Part::Elements | Part::Scores | Part::All => true,
         }
     }
 
@@ -34,7 +38,8 @@ impl Part {
     pub fn absent(&self, key: &Key) -> String {
         let what = match self {
             Part::Counter => "counter".to_owned(),
-            Part::Members => "members".to_owned(),
+            Part::Members | Part::Scores => "members".to_owned(),
+            Part::Elements => "elements".to_owned(),
             Part::Name(name) => format!("field or counter \"{}\"", style::name(name)),
             Part::All => "fields or counters".to_owned(),
         };

@@ -59,6 +59,8 @@ fn for_pipe(part: &Part, entries: &[Entry]) -> Result<Vec<u8>, Failure> {
                 .hint("-o json prints both."));
         }
         (Part::Members, _) => entries.iter().map(|member| word(&member.name) + "\n").collect(),
+        (Part::Elements, _) => entries.iter().map(|element| content(element, word) + "\n").collect(),
+        (Part::Scores, _) => entries.iter().map(|it| format!("{}\t{}\n", word(&it.name), content(it, word))).collect(),
         (Part::All, _) => {
             let line = |it: &Entry| format!("{}\t{}\t{}\n", word(&it.name), entry::kind(it), content(it, word));
             entries.iter().map(line).collect()
@@ -76,6 +78,15 @@ fn for_people(paint: Paint, part: &Part, reply: &MapReply) -> String {
         (Part::Members, all) => {
             let rows: Vec<_> = all.iter().map(|it| vec![name(it), expiry(it)]).collect();
             style::table(paint, &["MEMBER", "EXPIRES"], &rows)
+        }
+        (Part::Elements, all @ [first, ..]) => {
+            let rows: Vec<_> =
+                all.iter().enumerate().map(|(at, it)| vec![at.to_string(), content(it, shown)]).collect();
+            style::table(paint, &["INDEX", "ELEMENT"], &rows) + &expires(paint, first)
+        }
+        (Part::Scores, all @ [first, ..]) => {
+            let rows: Vec<_> = all.iter().map(|it| vec![content(it, word), name(it)]).collect();
+            style::table(paint, &["SCORE", "MEMBER"], &rows) + &expires(paint, first)
         }
         (_, all) => {
             let row = |it: &Entry| vec![name(it), entry::kind(it).to_owned(), expiry(it), content(it, shown)];

@@ -23,6 +23,8 @@ pub async fn get(args: &GetArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let part = match reply.redis_type() {
         RedisType::String => Part::Name(Bytes::new()),
         RedisType::Set => Part::Members,
+        RedisType::List => Part::Elements,
+        RedisType::SortedSet => Part::Scores,
         RedisType::Hash | RedisType::Unspecified => Part::All,
     };
     match args.key.output {

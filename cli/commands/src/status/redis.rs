@@ -47,6 +47,11 @@ pub fn errors_json(status: &StatusReply) -> Value {
     status.redis_errors.iter().map(one).collect()
 }
 
+/// The pops that one node has run in buckets that other regions share.
+pub fn shared_pops_json(status: &StatusReply) -> Value {
+    status.shared_pops.iter().map(|it| json!({ "bucket": it.bucket, "count": it.count })).collect()
+}
+
 /// The keys of one node that are near a limit.
 pub fn large_keys_json(status: &StatusReply) -> Value {
     let one = |it: &LargeKey| {

@@ -58,6 +58,7 @@ impl Pages {
             with_values,
             with_maps: true,
             with_redis: true,
+            with_redis_collections: true,
             r: args.r.unwrap_or(0),
             this_node_only: args.node.is_some(),
             ..ListRequest::default()

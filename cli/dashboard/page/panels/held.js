@@ -68,8 +68,9 @@ export function entries(all, redisType) {
   if (all.length === 0) return h("p.note", {}, "The map is empty.");
   const row = (/** @type {Child} */ label, /** @type {Child} */ content) =>
     h("tr", {}, h("th", { scope: "row" }, label), h("td", {}, content));
-  const rows = all.map(({ name, nameBase64, value, valueBase64, count }) => {
+  const rows = all.map(({ name, nameBase64, value, valueBase64, count }, index) => {
     if (redisType === "set") return row("member", data(name, nameBase64));
+    if (redisType === "list") return row(String(index), data(value, valueBase64));
     if (redisType === "string") return row("value", data(value, valueBase64));
     if (count == null) return row(data(name, nameBase64), data(value, valueBase64));
     return row(name || nameBase64 ? data(name, nameBase64) : "count", h("b", {}, number(count)));

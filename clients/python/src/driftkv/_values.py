@@ -231,6 +231,7 @@ class Listing:
             # Without these, a node refuses to list the values of a bucket with maps or Redis keys.
             with_maps=with_values or kinds != "values",
             with_redis=with_values,
+            with_redis_collections=with_values,
         )
         self.has_more = True
 

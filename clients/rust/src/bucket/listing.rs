@@ -34,7 +34,13 @@ impl Bucket {
     /// the listing goes on.
     pub fn items(&self, prefix: impl AsRef<[u8]>) -> Listing<(Bytes, Bytes)> {
         // A node refuses to leave out maps and Redis keys silently where values are asked for.
-        let first = ListRequest { with_values: true, with_maps: true, with_redis: true, ..self.first_page(prefix) };
+        let first = ListRequest {
+            with_values: true,
+            with_maps: true,
+            with_redis: true,
+            with_redis_collections: true,
+            ..self.first_page(prefix)
+        };
         self.listing(first, |ListedKey { key, values, is_map, is_redis, .. }| {
             (!is_map && !is_redis).then(|| only_value(&key, values).map(|value| (key, value.unwrap_or_default())))
         })

@@ -51,6 +51,8 @@ pub enum Feature {
     Reclaiming,
     /// The messages that scripts publish, which travel with their replies.
     ScriptMessages,
+    /// Lists and sorted sets, and the commands for hashes and sets that came with them.
+    Collections,
 }
 
 impl Feature {
@@ -68,7 +70,7 @@ impl Feature {
             | Feature::Regions
             | Feature::ClockTicks => 5,
             Feature::Surveys | Feature::Refills => 6,
-            Feature::JointExpiry | Feature::FloatCounts | Feature::MemoryUsage => 6,
+            Feature::JointExpiry | Feature::FloatCounts | Feature::MemoryUsage | Feature::Collections => 6,
             Feature::Eviction | Feature::Reclaiming | Feature::ScriptMessages => 6,
         }
     }

@@ -86,6 +86,7 @@ pub enum Bug {
     WatchTakesEarlierRead, // A watch is answered with a read that began before it arrived.
 
     // # Redis keys
+    PositionAlone, // The name of an element of a list is only the position beyond its end.
     OneGenerationForEver, // All writes of a Redis key belong to one generation.
     LongestTtlWins, // Of concurrent times to live, the longer one wins and not the newer.
     ExpiryEntryNotCopied, // A write that adds an item does not copy its expiry entry.

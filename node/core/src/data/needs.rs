@@ -5,10 +5,15 @@
 
 use crate::base::feature::Feature;
 use crate::base::id::Key;
-use crate::data::causality::State;
+use crate::data::causality::{Payload, State};
 use crate::data::redis;
 
 /// The newest feature that a node must have to hold this state. Every write of a record asks this.
 pub(crate) fn feature_needed(key: &Key, state: &State) -> Option<Feature> {
-    (key.is_redis() && redis::has_fractions(state)).then_some(Feature::FloatCounts)
+    state.dots().take_while(|_| key.is_redis()).find_map(|(_, payload)| feature_for(key, payload))
+}
+
+/// The same for one of its payloads.
+pub(crate) fn feature_for(key: &Key, payload: &Payload) -> Option<Feature> {
+    redis::feature_needed(payload.item().filter(|_| key.is_redis())?)
 }

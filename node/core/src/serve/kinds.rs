@@ -121,7 +121,7 @@ pub(super) fn compute(
 }
 
 /// Computes what a leader writes over the winner of `held`.
-pub(super) fn compute_at_leader(replica: &Replica, put: &Put, held: &State) -> Result<Computed<Payload>, Failure> {
+pub(super) fn compute_at_leader(replica: &mut Replica, put: &Put, held: &State) -> Result<Computed<Payload>, Failure> {
     match &put.write {
         Write::Value(write) => Ok(Computed::of(Some(value::payload(replica.shared, put, write)))),
         Write::Update(update) => map::compute_at_leader(replica, put, update, held),

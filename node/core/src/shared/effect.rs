@@ -11,6 +11,8 @@ mod regions;
 mod watch;
 mod write;
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 pub use super::health::{Health, HealthReport};
@@ -242,6 +244,8 @@ pub struct Status {
     pub caches: Vec<CacheStatus>,
     /// The fullest of the keys that are near a limit.
     pub large_keys: Vec<LargeKey>,
+    /// How many transactions have popped here, in each bucket that other regions share.
+    pub shared_pops: BTreeMap<Bytes, u64>,
     /// The last round of reaping, and the lowest mark of a copy that may be restored together with this disk.
     pub mark: Mark,
     pub restore_floor: Mark,

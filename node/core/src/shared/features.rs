@@ -13,8 +13,6 @@ use super::effect::Failure;
 use crate::base::feature::Feature;
 use crate::base::id::{Incarnation, Key, RegionId};
 use crate::base::planted::{Bug, planted};
-use crate::data::causality::State;
-use crate::data::needs::feature_needed;
 use crate::placement::layout::Layout;
 
 impl Shared {
@@ -100,9 +98,9 @@ impl Shared {
         self.learned.level_needed().max(self.layout.as_ref().map_or(0, |layout| layout.level))
     }
 
-    /// Refuses a new state until the layout has the level that it needs, and asks for that.
-    pub(crate) fn check_level(&mut self, key: &Key, state: &State) -> Result<(), Failure> {
-        let needed = feature_needed(key, state).map_or(0, Feature::level);
+    /// Refuses a new state until the layout has the level of the feature that it needs, and asks for that.
+    pub(crate) fn check_level(&mut self, needed: Option<Feature>) -> Result<(), Failure> {
+        let needed = needed.map_or(0, Feature::level);
         if self.layout.as_ref().is_none_or(|layout| needed <= layout.level) || planted(Bug::LevelNotRecorded) {
             return Ok(());
         }

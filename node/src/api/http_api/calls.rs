@@ -238,6 +238,7 @@ impl Asked<'_> {
             r,
             with_maps: true,
             with_redis: true,
+            with_redis_collections: true,
             ..Default::default()
         };
         let page = self.kv.list(info(self.head), list).await?;

@@ -19,7 +19,7 @@ const CURSOR_BITS: u32 = 53;
 const PAGE_KEYS: (u64, u64) = (100, 10_000);
 /// After this time a page ends as soon as it can.
 const PAGE_TIME: Duration = Duration::from_millis(500);
-/// What `TYPE` may ask for. No key here has one of the last three.
+/// What `TYPE` may ask for. No key here is a stream.
 const TYPES: [&str; 6] = ["string", "hash", "set", "list", "zset", "stream"];
 const KEYS_MAX: usize = 100_000;
 /// By default, Spring clears a cache with one `KEYS` and one `DEL`.
@@ -40,7 +40,7 @@ struct Walk<'a> {
 impl Store<'_> {
     pub(super) async fn scan(&self, cursor: &[u8], options: &[Bytes]) -> Result<Frame, Frame> {
         let (cursor, options) = (ScanOptions::cursor(cursor)?, ScanOptions::parse(options)?);
-        if options.omits_values {
+        if options.omits_values || options.omits_scores {
             return Err(Frame::syntax_error());
         }
         let is_type = |name: &Bytes| TYPES.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes()));

@@ -72,7 +72,8 @@ impl Store<'_> {
         let (snapshot, statistics) = (self.read(key).await?, &self.api.statistics);
         let lookups = if snapshot.value.is_some() { &statistics.hits } else { &statistics.misses };
         lookups.inc();
-        let outcome = transaction.read(key, snapshot, self.api.kv.cluster.limits).map_err(Failure::from)?;
+        let outcome =
+            transaction.read(key, snapshot, self.api.kv.cluster.limits, rand::random()).map_err(Failure::from)?;
         let bytes = outcome.size();
         let Outcome::Ran(replies) = outcome else { return Err(Fault::Aborted) };
         self.count_replies(bytes)?;

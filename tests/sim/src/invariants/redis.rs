@@ -251,7 +251,10 @@ fn check_unchanged(steps: &[Step], replies: &[Frame], view: View) -> Result<(), 
         let Step::Command(command, _) = step else { continue };
         match (command.name, reply) {
             ("DEL" | "PERSIST", Frame::Integer(0)) => drop(view.check(None)?),
-            ("HDEL" | "SREM" | "PEXPIRE" | "PEXPIREAT", Frame::Integer(0)) | (_, Frame::Nil | Frame::Error(_)) => {}
+            ("ZPOPMIN", Frame::Array(popped)) if popped.is_empty() => drop(view.check(None)?),
+            ("LPOP" | "RPOP", Frame::Nil) => drop(view.check(None)?),
+            ("HDEL" | "SREM" | "ZREM" | "PEXPIRE" | "PEXPIREAT", Frame::Integer(0))
+            | (_, Frame::Nil | Frame::Error(_)) => {}
             // A deadline that has passed undoes what the transaction wrote to a missing key.
             _ if Model::run(None, steps, view.wall_ms).value.is_none() => drop(view.check(None)?),
             _ => return Err((Invariant::ChangesStay, format!("{} has written nothing", command.name))),

@@ -54,11 +54,17 @@ fn unwrap(payload: &Payload) -> State {
 fn wrap(mut map: State, request: RequestId, update_hash: u64, wall_ms: u64) -> Payload {
     map.retain(|_, payload| payload.lives(wall_ms));
     let first_end_ms = map.dots().map(|(_, payload)| payload.lives_until()).min();
-    enclose(first_end_ms.map(|_| &map), request, update_hash, first_end_ms.and_then(expiry))
+    enclose(first_end_ms.map(|_| (Bytes::new(), &map)), request, update_hash, first_end_ms.and_then(expiry))
 }
 
-/// The one value that holds `state`, or a tombstone without it.
-pub(crate) fn enclose(state: Option<&State>, request: RequestId, update_hash: u64, expires_ms: Option<u64>) -> Payload {
-    let item = Item { name: Bytes::new(), update_hash, part: state.map_or(Part::Receipt, |_| Part::Whole) };
-    payload(request, item, state.map(State::encode).unwrap_or_default(), expires_ms)
+/// The one value that holds a state under a name, or a tombstone without them.
+pub(crate) fn enclose(
+    held: Option<(Bytes, &State)>,
+    request: RequestId,
+    update_hash: u64,
+    expires_ms: Option<u64>,
+) -> Payload {
+    let part = if held.is_some() { Part::Whole } else { Part::Receipt };
+    let (name, value) = held.map(|(name, state)| (name, state.encode())).unwrap_or_default();
+    payload(request, Item { name, update_hash, part }, value, expires_ms)
 }

@@ -4,17 +4,35 @@
 //! Invariant: a command that fails changes nothing.
 //! Not here: the commands without a key and those that list, which the listener of a node answers.
 
+mod algebra;
 mod collections;
 mod expiry;
+mod lists;
+mod pops;
+mod random;
+mod ranges;
+mod sorted_sets;
 mod strings;
+mod table;
+
+use std::ops::Range;
 
 use bytes::Bytes;
 
 use super::draft::Draft;
-use super::{Allowance, Frame, Step};
+use super::{Allowance, Frame, Step, Type};
 use crate::base::feature::Feature;
-use Access::{Add, Change, Read, Replace};
-use Allowance::{Conditions, Counters};
+use Access::{Add, Change, Read, Replace, Take};
+use Allowance::Conditions;
+use algebra::Algebra;
+pub use pops::Pop;
+pub use table::COMMANDS;
+pub(super) use table::MEMORY_USAGE;
+
+/// Runs the command of this name with the words of its step.
+type Run = fn(&mut Draft, &str, &[Bytes]) -> Result<Frame, Frame>;
+/// Splits the words after the name of a command. Its error is the reply of the command.
+type Parse = fn(&'static Command, &[Bytes]) -> Result<Call, Frame>;
 
 /// One command.
 #[derive(Debug)]
@@ -31,7 +49,7 @@ pub struct Command {
     feature: Option<Feature>,
     access: Access,
     keys: Keys,
-    run: fn(&mut Draft, &str, &[Bytes]) -> Result<Frame, Frame>,
+    run: Run,
 }
 
 /// What a command does to its key.
@@ -44,10 +62,12 @@ enum Access {
     Add,
     /// Its reply is the same whatever it finds, unless its options have a condition.
     Replace,
+    /// It removes members and returns them.
+    Take,
 }
 
 /// Which words are keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 enum Keys {
     First,
     /// All of them, and the reply is the sum of theirs.
@@ -56,6 +76,10 @@ enum Keys {
     Listed,
     /// Keys and values take turns.
     Pairs,
+    /// The first two, which must be the same.
+    Moved,
+    /// The function finds them. The numbers are those of [`Command::key_range`].
+    Parsed(Parse, (i64, i64)),
 }
 
 /// A command with its words, as steps for single keys.
@@ -78,77 +102,11 @@ pub enum Combine {
     Array,
     /// There are no steps, and this is the reply.
     Fixed(Frame),
+    /// They are the members of sets, which are intersected, united or subtracted.
+    Algebra(Box<Algebra>),
+    /// The steps are tried in turn, until one finds something. In a block or a script, there is only one.
+    Pop(Pop),
 }
-
-const fn command(
-    name: &'static str,
-    arity: i32,
-    access: Access,
-    run: fn(&mut Draft, &str, &[Bytes]) -> Result<Frame, Frame>,
-) -> Command {
-    Command { name, arity, needs: None, note: "", feature: None, access, keys: Keys::First, run }
-}
-
-/// All commands for keys. The most frequent ones come first.
-pub static COMMANDS: &[Command] = &[
-    command("GET", 2, Read, strings::get),
-    command("SET", -3, Replace, strings::set).noting("NX, XX, IFEQ and GET need Conditions"),
-    command("INCR", 2, Add, strings::increment).needing(Counters),
-    command("INCRBY", 3, Add, strings::increment).needing(Counters),
-    command("DECR", 2, Add, strings::increment).needing(Counters),
-    command("DECRBY", 3, Add, strings::increment).needing(Counters),
-    command("INCRBYFLOAT", 3, Add, strings::increment_by_float).of_floats(),
-    command("SETEX", 4, Replace, strings::set_expiring),
-    command("PSETEX", 4, Replace, strings::set_expiring),
-    command("SETNX", 3, Add, strings::set_if_missing).needing(Conditions),
-    command("GETSET", 3, Add, strings::get_and_set).needing(Conditions),
-    command("GETDEL", 2, Change, strings::get_and_delete).needing(Conditions),
-    command("GETEX", -2, Change, strings::get_and_expire),
-    command("GETRANGE", 4, Read, strings::range),
-    command("STRLEN", 2, Read, strings::length),
-    command("MGET", -2, Read, strings::get_or_nil).of(Keys::Listed).noting("no snapshot"),
-    command("MSET", -3, Replace, strings::set).of(Keys::Pairs).noting("several keys need ManyKeys"),
-    command("MSETNX", -3, Add, strings::set_if_missing).of(Keys::Pairs).needing(Conditions).noting("one key"),
-    command("DEL", -2, Change, delete).of(Keys::Counted),
-    command("UNLINK", -2, Change, delete).of(Keys::Counted),
-    command("EXISTS", -2, Read, |draft, _, _| Ok(draft.value.is_some().into())).of(Keys::Counted),
-    command("TYPE", 2, Read, type_of),
-    command("EXPIRE", -3, Change, expiry::expire),
-    command("PEXPIRE", -3, Change, expiry::expire),
-    command("EXPIREAT", -3, Change, expiry::expire),
-    command("PEXPIREAT", -3, Change, expiry::expire),
-    command("PERSIST", 2, Change, expiry::persist),
-    command("TTL", 2, Read, expiry::time_to_live),
-    command("PTTL", 2, Read, expiry::time_to_live),
-    command("EXPIRETIME", 2, Read, expiry::time_to_live),
-    command("PEXPIRETIME", 2, Read, expiry::time_to_live),
-    command("HSET", -4, Add, collections::put_fields),
-    command("HMSET", -4, Add, collections::put_fields),
-    command("HSETNX", 4, Add, collections::put_if_missing).needing(Conditions),
-    command("HINCRBY", 4, Add, collections::increment).needing(Counters),
-    command("HINCRBYFLOAT", 4, Add, collections::increment_by_float).of_floats(),
-    command("HDEL", -3, Change, collections::remove),
-    command("HGET", 3, Read, collections::get),
-    command("HMGET", -3, Read, collections::get_many),
-    command("HGETALL", 2, Read, collections::all),
-    command("HKEYS", 2, Read, collections::all),
-    command("HVALS", 2, Read, collections::all),
-    command("HEXISTS", 3, Read, collections::has),
-    command("HLEN", 2, Read, collections::count),
-    command("HSTRLEN", 3, Read, collections::length),
-    command("HSCAN", -3, Read, collections::scan).noting("one page has all"),
-    command("SADD", -3, Add, collections::put_members),
-    command("SREM", -3, Change, collections::remove),
-    command("SMEMBERS", 2, Read, collections::all),
-    command("SISMEMBER", 3, Read, collections::has),
-    command("SMISMEMBER", -3, Read, collections::has_many),
-    command("SCARD", 2, Read, collections::count),
-    command("SSCAN", -3, Read, collections::scan).noting("one page has all"),
-];
-
-/// It is not among [`COMMANDS`], because its key is not its first word.
-pub(super) static MEMORY_USAGE: Command =
-    Command { feature: Some(Feature::MemoryUsage), ..command("MEMORY|USAGE", -2, Read, usage) };
 
 /// The call of `MEMORY USAGE` with the words that follow these two. Errors: there is no key.
 pub fn memory_usage(words: Vec<Bytes>) -> Result<Call, Frame> {
@@ -164,25 +122,6 @@ impl PartialEq for Command {
 impl Eq for Command {}
 
 impl Command {
-    const fn needing(self, allowance: Allowance) -> Command {
-        Command { needs: Some(allowance), ..self }
-    }
-
-    const fn noting(self, note: &'static str) -> Command {
-        Command { note, ..self }
-    }
-
-    const fn of_floats(self) -> Command {
-        Command {
-            feature: Some(Feature::FloatCounts),
-            ..self.needing(Counters).noting("17 decimal places, within ±2^53")
-        }
-    }
-
-    const fn of(self, keys: Keys) -> Command {
-        Command { keys, ..self }
-    }
-
     /// The command of this name, in any case.
     pub fn find(name: &[u8]) -> Option<&'static Command> {
         COMMANDS.iter().find(|command| command.name.as_bytes().eq_ignore_ascii_case(name))
@@ -199,12 +138,19 @@ impl Command {
         self.access != Read
     }
 
+    /// Whether it removes members and returns them. Two sides that do not hear each other can return the same ones.
+    pub fn is_pop(&self) -> bool {
+        self.access == Take
+    }
+
     /// The place of its last key among its words, and the step between keys, as `COMMAND` says them.
     pub fn key_range(&self) -> (i64, i64) {
         match self.keys {
             Keys::First => (1, 1),
             Keys::Counted | Keys::Listed => (-1, 1),
             Keys::Pairs => (-1, 2),
+            Keys::Moved => (2, 1),
+            Keys::Parsed(_, range) => range,
         }
     }
 
@@ -222,6 +168,11 @@ impl Command {
                 let key = words.remove(0);
                 return Ok(Call { steps: vec![(key, Step::Command(self, words))], combine: Combine::First });
             }
+            Keys::Parsed(parse, _) => return Ok(parse(self, &words).unwrap_or_else(Call::fixed)),
+            Keys::Moved if words.first() != words.get(1) => {
+                return Err(Frame::error("a move between two keys is beyond the limit of driftkv, which is one key"));
+            }
+            Keys::Moved => return Ok(pops::call_of_move(self, &words).unwrap_or_else(Call::fixed)),
             Keys::Counted => (1, Combine::Sum),
             Keys::Listed => (1, Combine::Array),
             Keys::Pairs if !words.len().is_multiple_of(2) => return Ok(Call::fixed(Frame::wrong_arity(self.name))),
@@ -246,12 +197,17 @@ impl Command {
 
     /// What the database must allow for these words, which follow the key.
     pub(super) fn needs_for(&self, words: &[Bytes]) -> Option<Allowance> {
-        self.needs.or((self.name == "SET" && strings::has_condition(words)).then_some(Conditions))
+        let has_condition = match self.name {
+            "SET" => strings::has_condition(words),
+            "ZADD" => sorted_sets::has_condition(words),
+            _ => false,
+        };
+        self.needs.or(has_condition.then_some(Conditions))
     }
 
     /// Whether two of them that run at different owners could give replies that contradict each other.
     pub(super) fn is_ordered(&self, words: &[Bytes]) -> bool {
-        matches!(self.access, Change | Add) || self.needs_for(words).is_some()
+        matches!(self.access, Change | Add | Take) || self.needs_for(words).is_some()
     }
 
     pub(super) fn may_grow(&self) -> bool {
@@ -260,11 +216,14 @@ impl Command {
 
     /// Whether its reply can be as large as the key.
     pub(super) fn returns_value(&self, words: &[Bytes]) -> bool {
-        self.access == Read || self.name.starts_with("GET") || (self.name == "SET" && strings::has_get(words))
+        matches!(self.access, Read | Take)
+            || self.name.starts_with("GET")
+            || (self.name == "SET" && strings::has_get(words))
     }
 
     pub(super) fn run(&self, draft: &mut Draft, words: &[Bytes]) -> Frame {
         draft.is_new = draft.value.is_none();
+        draft.has_popped |= self.is_pop() && draft.value.is_some();
         let reply = (self.run)(draft, self.name, words).unwrap_or_else(|error| error);
         // Order: the next command must find the default, because a pipeline may have become one transaction.
         if draft.default_expires_ms.is_some() && draft.is_new && draft.value.is_some() && draft.expires_ms().is_none() {
@@ -288,10 +247,11 @@ impl Combine {
             return replies.swap_remove(index);
         }
         match self {
-            Combine::First => replies.into_iter().next().unwrap_or(Frame::Nil),
+            Combine::First | Combine::Pop(_) => replies.into_iter().next().unwrap_or(Frame::Nil),
             Combine::Sum => Frame::count(replies.iter().filter(|reply| **reply == Frame::Integer(1)).count()),
             Combine::Array => Frame::Array(replies),
             Combine::Fixed(reply) => reply,
+            Combine::Algebra(algebra) => algebra.reply(replies),
         }
     }
 }
@@ -307,6 +267,49 @@ const NO_NUMBER: &str = "value is not an integer or out of range";
 
 pub(super) fn number(word: &[u8]) -> Result<i64, Frame> {
     integer(word).ok_or_else(|| Frame::error(NO_NUMBER))
+}
+
+/// A number that is at least `least`. `why` is the error for anything else.
+fn at_least(least: usize, word: &[u8], why: &str) -> Result<usize, Frame> {
+    let count = integer(word).and_then(|count| usize::try_from(count).ok());
+    count.filter(|count| *count >= least).ok_or_else(|| Frame::error(why))
+}
+
+/// How many members a pop takes.
+fn pop_count(word: &[u8]) -> Result<usize, Frame> {
+    at_least(0, word, "value is out of range, must be positive")
+}
+
+/// A number whose sign chooses between two meanings.
+fn signed_count(word: &[u8]) -> Result<i64, Frame> {
+    let why = || Frame::error(format_args!("value is out of range, value must between {} and {}", -i64::MAX, i64::MAX));
+    Some(number(word)?).filter(|count| *count > i64::MIN).ok_or_else(why)
+}
+
+/// The ranks from `first` to `last` among so many. Negative ones count from the end.
+fn ranks(first: i64, last: i64, count: usize) -> Range<usize> {
+    let place = |at: i64| if at < 0 { at.saturating_add_unsigned(count as u64) } else { at };
+    let within = |at: i64| usize::try_from(at).map_or(0, |at| at.min(count));
+    let start = within(place(first));
+    start..within(place(last).saturating_add(1)).max(start)
+}
+
+fn is(word: &[u8], option: &str) -> bool {
+    word.eq_ignore_ascii_case(option.as_bytes())
+}
+
+fn bulks<'a>(all: impl Iterator<Item = &'a Bytes>) -> Vec<Frame> {
+    all.cloned().map(Frame::Bulk).collect()
+}
+
+/// The type that a command works on, by the first letter of its name.
+fn kind_of(command: &str) -> Type {
+    match command.trim_start_matches('B').chars().next() {
+        Some('H') => Type::Hash,
+        Some('S') => Type::Set,
+        Some('Z') => Type::SortedSet,
+        _ => Type::List,
+    }
 }
 
 /// The first words, which a forged transaction could lack.

@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use twox_hash::XxHash3_64;
 
 use super::decimal::{Decimal, Unfit};
-use super::{Frame, Interrupt, Type, Value, integer};
+use super::{Fields, Frame, Interrupt, Type, Value, integer};
 use crate::base::config::Limits;
 use crate::base::planted::{Bug, planted};
 use crate::data::map::COUNT_MAX;
@@ -27,6 +28,8 @@ pub(super) struct Draft {
     pub(super) has_rivals: bool,
     /// Whether it has written a field or a count, even if that is gone again.
     pub(super) has_written: bool,
+    /// Whether it has run a pop.
+    pub(super) has_popped: bool,
     /// The limit that a command has met. Redis would have run it, so the others must not take effect without it.
     pub(super) interrupt: Option<Interrupt>,
     /// An upper bound of the steps that the patterns of its scans have taken so far.
@@ -38,8 +41,12 @@ pub(super) struct Draft {
     /// What its scripts have published, and the size of that.
     pub(super) messages: Vec<Frame>,
     pub(super) message_bytes: usize,
-    /// The size of `value`.
-    bytes: usize,
+    /// It is in the names of the elements that it pushes, and no concurrent write has the same.
+    pub(super) tag: u64,
+    /// The state of its random choices.
+    pub(super) seed: u64,
+    /// The fields of a missing key.
+    no_fields: Fields,
 }
 
 /// What a transaction has done to the value that it found.
@@ -81,7 +88,6 @@ impl Edits {
 
 impl Draft {
     pub(super) fn new(value: Option<Value>, wall_ms: u64, limits: Limits, has_rivals: bool) -> Draft {
-        let bytes = value.as_ref().map_or(0, Value::size);
         Draft {
             value,
             edits: Edits::default(),
@@ -89,21 +95,23 @@ impl Draft {
             limits,
             has_rivals,
             has_written: false,
+            has_popped: false,
             interrupt: None,
             match_steps: 0,
             default_expires_ms: None,
             is_new: false,
             messages: Vec::new(),
             message_bytes: 0,
-            bytes,
+            tag: 0,
+            seed: 0,
+            no_fields: Fields::default(),
         }
     }
 
     /// The fields, of which a missing key has none. Errors: the key has another type.
-    pub(super) fn fields(&self, kind: Type) -> Result<&BTreeMap<Bytes, Bytes>, Frame> {
-        static NONE: BTreeMap<Bytes, Bytes> = BTreeMap::new();
+    pub(super) fn fields(&self, kind: Type) -> Result<&Fields, Frame> {
         match &self.value {
-            None => Ok(&NONE),
+            None => Ok(&self.no_fields),
             Some(value) if value.kind == kind => Ok(&value.fields),
             Some(_) => Err(Frame::Error(Bytes::from_static(
                 b"WRONGTYPE Operation against a key holding the wrong kind of value",
@@ -122,6 +130,12 @@ impl Draft {
         Frame::error(why)
     }
 
+    /// A random number below `count`, which is not 0.
+    pub(super) fn random_below(&mut self, count: usize) -> usize {
+        self.seed = XxHash3_64::oneshot(&self.seed.to_be_bytes());
+        (self.seed % count as u64) as usize
+    }
+
     pub(super) fn expires_ms(&self) -> Option<u64> {
         self.value.as_ref()?.expires_ms
     }
@@ -130,10 +144,10 @@ impl Draft {
     pub(super) fn put(&mut self, kind: Type, fields: BTreeMap<Bytes, Bytes>) -> Result<usize, Frame> {
         let added = self.make_room(kind, &fields)?;
         for (name, field) in fields {
-            let value = self.value.get_or_insert(Value { kind, fields: BTreeMap::new(), expires_ms: None });
-            let is_known = value.fields.insert(name.clone(), field.clone()).is_some();
-            if !is_known || kind != Type::Set || self.has_rivals {
-                let edit = self.edits.of(name, is_known);
+            let old = self.fields_mut(kind).insert(name.clone(), field.clone());
+            let is_same = matches!(kind, Type::Set | Type::SortedSet) && old.as_ref() == Some(&field);
+            if !is_same || self.has_rivals {
+                let edit = self.edits.of(name, old.is_some());
                 (edit.removes, edit.field, edit.amount, edit.fraction) = (true, Some(field), None, None);
                 self.has_written = true;
             }
@@ -145,21 +159,13 @@ impl Draft {
     pub(super) fn replace(&mut self, Value { kind, fields, expires_ms }: Value) -> Result<(), Frame> {
         let mut next = Draft::new(None, self.wall_ms, self.limits, self.has_rivals);
         next.clear();
+        let fields = fields.iter().map(|(name, field)| (name.clone(), field.clone())).collect();
         next.put(kind, fields).inspect_err(|_| self.interrupt = next.interrupt.take())?;
         if expires_ms.is_some() || !planted(Bug::SetChoosesNoExpiry) {
             next.expire(expires_ms);
         }
-        let has_written = self.has_written || next.value.is_some();
-        *self = Draft {
-            interrupt: self.interrupt.take(),
-            has_written,
-            match_steps: self.match_steps,
-            default_expires_ms: self.default_expires_ms,
-            is_new: true,
-            messages: std::mem::take(&mut self.messages),
-            message_bytes: self.message_bytes,
-            ..next
-        };
+        self.has_written |= next.value.is_some();
+        (self.value, self.edits, self.is_new) = (next.value, next.edits, true);
         Ok(())
     }
 
@@ -208,9 +214,8 @@ impl Draft {
 
     /// Gives a name the result of an increment, and returns the edit that must get the amount.
     fn store_sum(&mut self, kind: Type, name: &Bytes, sum: Bytes) -> Result<&mut Edit, Frame> {
-        let fields = BTreeMap::from([(name.clone(), sum)]);
-        let is_known = self.make_room(kind, &fields)? == 0;
-        self.value.get_or_insert(Value { kind, fields: BTreeMap::new(), expires_ms: None }).fields.extend(fields);
+        let is_known = self.make_room(kind, &BTreeMap::from([(name.clone(), sum.clone())]))? == 0;
+        self.fields_mut(kind).insert(name.clone(), sum);
         self.has_written = true;
         Ok(self.edits.of(name.clone(), is_known))
     }
@@ -220,11 +225,8 @@ impl Draft {
         let count = self.fields(kind)?.len();
         let Some(Value { fields, .. }) = &mut self.value else { return Ok(0) };
         for name in names {
-            if let Some(field) = fields.remove(name) {
-                self.bytes -= name.len() + field.len();
-                if self.edits.names.remove(name).is_none_or(|edit| !edit.is_new) {
-                    self.edits.names.insert(name.clone(), Edit { removes: true, ..Edit::default() });
-                }
+            if fields.remove(name).is_some() && self.edits.names.remove(name).is_none_or(|edit| !edit.is_new) {
+                self.edits.names.insert(name.clone(), Edit { removes: true, ..Edit::default() });
             }
         }
         let left = fields.len();
@@ -235,7 +237,7 @@ impl Draft {
     }
 
     pub(super) fn clear(&mut self) {
-        (self.value, self.bytes, self.edits) = (None, 0, Edits { is_cleared: true, ..Edits::default() });
+        (self.value, self.edits) = (None, Edits { is_cleared: true, ..Edits::default() });
     }
 
     /// Chooses when a key that exists is gone; `None` is never.
@@ -252,10 +254,15 @@ impl Draft {
         }
     }
 
-    /// Counts `new` towards the size, and returns how many of its names are new. Merges may have made a key too large,
-    /// so only growth is refused.
+    fn fields_mut(&mut self, kind: Type) -> &mut Fields {
+        &mut self.value.get_or_insert_with(|| Value::new(kind, BTreeMap::new(), None)).fields
+    }
+
+    /// Checks that `new` fits, and returns how many of its names are new. Merges may have made a key too large, so only
+    /// growth is refused.
     fn make_room(&mut self, kind: Type, new: &BTreeMap<Bytes, Bytes>) -> Result<usize, Frame> {
-        let (fields, mut added, mut bytes) = (self.fields(kind)?, 0, self.bytes);
+        let fields = self.fields(kind)?;
+        let (mut added, mut bytes) = (0, fields.size());
         for (name, field) in new {
             let old = fields.get(name);
             added += usize::from(old.is_none());
@@ -266,11 +273,10 @@ impl Draft {
             let why = format!("the key would have more than {names_max} fields or members (limits.namesMax)");
             return Err(self.exceed(why));
         }
-        if bytes > self.bytes.max(value_bytes_max as usize) {
+        if bytes > fields.size().max(value_bytes_max as usize) {
             let why = format!("the key would have {bytes} bytes; allowed are {value_bytes_max} (limits.valueBytesMax)");
             return Err(self.exceed(why));
         }
-        self.bytes = bytes;
         Ok(added)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The id also says by which rules the key expires (`life`). So a state means the same to all nodes, whatever they
 //! know of each other's releases, and an upgrade changes no stored key.
-//! Invariant: release 0.4.0 can read all these names but those of fractions.
+//! Invariant: release 0.4.0 can read all these names but those of fractions, lists and sorted sets.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;
@@ -37,10 +37,7 @@ impl Generation {
 
     /// `is_joint`: whether it shares one expiry with concurrent generations.
     pub(super) fn new(born: u64, first: Dot, kind: Type, is_joint: bool) -> Generation {
-        let mut dot = BytesMut::new();
-        put_actor(&mut dot, first.actor);
-        dot.put_u64(first.counter);
-        let hash = XxHash3_64::oneshot(&dot);
+        let hash = dot_hash(first);
         Generation { born, id: if is_joint { JOINT | (hash >> 32).max(End::Deleted as u64 + 1) } else { hash }, kind }
     }
 
@@ -88,6 +85,14 @@ impl Generation {
         out.put_slice(name);
         out.freeze()
     }
+}
+
+/// A number that no concurrent write has.
+pub(super) fn dot_hash(dot: Dot) -> u64 {
+    let mut bytes = BytesMut::new();
+    put_actor(&mut bytes, dot.actor);
+    bytes.put_u64(dot.counter);
+    XxHash3_64::oneshot(&bytes)
 }
 
 /// Whether a count or baseline of this name holds decimal places.

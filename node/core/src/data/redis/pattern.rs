@@ -23,7 +23,7 @@ enum Token {
     Class(Box<[u128; 2]>),
 }
 
-/// What follows the cursor of `SCAN`, `HSCAN` or `SSCAN`.
+/// What follows the cursor of `SCAN`, `HSCAN`, `SSCAN` or `ZSCAN`.
 #[derive(Clone, Debug, Default)]
 pub struct ScanOptions {
     /// `MATCH`.
@@ -34,6 +34,8 @@ pub struct ScanOptions {
     pub kind: Option<Bytes>,
     /// `NOVALUES`.
     pub omits_values: bool,
+    /// `NOSCORES`.
+    pub omits_scores: bool,
 }
 
 impl Pattern {
@@ -135,6 +137,7 @@ impl ScanOptions {
                 }
                 b"TYPE" => options.kind = Some(argument()?.clone()),
                 b"NOVALUES" => options.omits_values = true,
+                b"NOSCORES" => options.omits_scores = true,
                 _ => return Err(Frame::syntax_error()),
             }
         }

@@ -2,6 +2,7 @@
 //! `make test-clients` compares the replies with those of Valkey.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
+mod collections;
 mod decimals;
 mod expiries;
 
@@ -18,7 +19,7 @@ use crate::data::causality::{Actor, Epoch, HybridClock};
 use crate::data::map::{Author, ProvisionalClock};
 use crate::data::record::{Record, describe};
 
-const LINES: [&str; 26] = [
+const LINES: [&str; 35] = [
     "SET k 5",
     "SET k text",
     "SET k 7 PX 20",
@@ -45,6 +46,15 @@ const LINES: [&str; 26] = [
     "SADD k a b",
     "SREM k a",
     "SREM k b",
+    "RPUSH k a b",
+    "LPUSH k c",
+    "LPOP k",
+    "LTRIM k 1 2",
+    "LSET k -1 d",
+    "ZADD k 2 a 1 b",
+    "ZADD k GT INCR 0.5 b",
+    "ZPOPMAX k",
+    "ZREMRANGEBYSCORE k (1 2",
 ];
 const START_MS: u64 = 1_000;
 
@@ -147,7 +157,8 @@ proptest! {
             let replies = run_plainly(&mut plain, &transaction, wall_ms);
             let ran = write(&state, &transaction, writer, wall_ms);
             state = ran.state.unwrap_or(state);
-            prop_assert_eq!((ran.replies, value(&state, wall_ms)), (replies, plain.clone()));
+            let shown = |value: &Value| (value.kind, value.entries());
+            prop_assert_eq!((ran.replies, value(&state, wall_ms).as_ref().map(shown)), (replies, plain.as_ref().map(shown)));
         }
     }
 

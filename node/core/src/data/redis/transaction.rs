@@ -11,6 +11,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::apply::apply;
 use super::commands::MEMORY_USAGE;
 use super::draft::Draft;
+use super::generation::dot_hash;
 use super::horizon::{is_evicted, without_evicted};
 use super::{
     Allowance, Command, Frame, Interpreter, Interrupt, Invocation, Outcome, Script, Snapshot, Value, View, put_bytes,
@@ -20,7 +21,7 @@ use crate::base::codec::{Malformed, Reader};
 use crate::base::config::Limits;
 use crate::base::feature::Feature;
 use crate::base::planted::{Bug, planted};
-use crate::data::causality::State;
+use crate::data::causality::{Dot, State};
 use crate::data::map::Author;
 use crate::data::map::whole::LEADER;
 
@@ -85,6 +86,8 @@ pub(crate) struct Ran {
     pub(crate) has_grown: bool,
     /// Whether it has written a field or a count.
     pub(crate) adds_items: bool,
+    /// Whether it has run a pop on a key that exists.
+    pub(crate) has_popped: bool,
 }
 
 impl Step {
@@ -225,6 +228,9 @@ fn call_from_script(draft: &mut Draft, context: Context, key: Option<&Bytes>, mu
         }
     };
     match call {
+        Err(Frame::Error(why)) if String::from_utf8_lossy(&why).contains("limit of driftkv") => {
+            draft.exceed(String::from_utf8_lossy(&why).trim_start_matches("ERR "))
+        }
         Err(error) => error,
         Ok(call) if call.steps.iter().any(|(other, _)| Some(other) != key) => {
             draft.exceed("a script of driftkv reaches only the one key that it declares")
@@ -311,12 +317,13 @@ impl Transaction {
         self.steps.len() <= STEPS_MAX && scripts.count() <= SCRIPTS_MAX
     }
 
-    /// Answers a transaction that only reads.
-    pub fn read(&self, key: &Bytes, snapshot: Snapshot, limits: Limits) -> Result<Outcome, Interrupt> {
+    /// Answers a transaction that only reads. Its random choices follow from `seed`.
+    pub fn read(&self, key: &Bytes, snapshot: Snapshot, limits: Limits, seed: u64) -> Result<Outcome, Interrupt> {
         if self.watched.is_some_and(|version| version != snapshot.version) {
             return Ok(Outcome::Aborted);
         }
         let mut draft = Draft::new(snapshot.value, snapshot.wall_ms, limits, false);
+        draft.seed = seed;
         self.run(
             &mut draft,
             Context { key, user: &Bytes::new(), limits, horizon: 0, interpreter: None, holder_without: &|_| None },
@@ -332,6 +339,8 @@ impl Transaction {
         }
         let mut draft = Draft::new(view.value.clone(), author.wall_ms, context.limits, author.actor != LEADER);
         draft.default_expires_ms = author.expires_ms;
+        draft.tag = dot_hash(Dot { actor: author.actor, counter: before.top(author.actor) + 1 });
+        draft.seed = (author.request.0 ^ (author.request.0 >> 64)) as u64;
         let mut replies = self.run(&mut draft, context)?;
         replies.append(&mut draft.messages);
         let has_more =
@@ -344,7 +353,7 @@ impl Transaction {
         // The delete of an evicted key needs no tombstone, and the sweep that would drop that may have passed.
         let was_evicted = is_evicted(before, context.horizon) && !planted(Bug::EvictedKeyGetsTombstone);
         let state = state.filter(|after| !(was_evicted && is_evicted(after, context.horizon)));
-        Ok(Ran { replies, state, has_grown, adds_items: draft.edits.adds_items() })
+        Ok(Ran { replies, state, has_grown, adds_items: draft.edits.adds_items(), has_popped: draft.has_popped })
     }
 
     fn run(&self, draft: &mut Draft, context: Context) -> Result<Vec<Frame>, Interrupt> {

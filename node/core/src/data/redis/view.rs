@@ -14,7 +14,7 @@ use twox_hash::XxHash3_64;
 use super::decimal::Decimal;
 use super::generation::{Generation, is_fraction};
 use super::life::{Expiries, Life, expiries};
-use super::{Value, integer};
+use super::{Type, Value, integer, list};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Dot, Expiry, Item, Kind, Part, Payload, State, put_actor};
 use crate::data::map::{Baselines, expiry, items};
@@ -73,7 +73,7 @@ impl View {
         let generations = view.shown.values().map(|(generation, _)| *generation);
         view.current = generations.max_by_key(|generation| (view.expiry_of(*generation).until_ms, *generation));
         let expires_ms = view.current.and_then(|current| expiry(view.expiry_of(current).until_ms));
-        view.value = Some(Value { kind, fields, expires_ms });
+        view.value = Some(Value::new(kind, fields, expires_ms));
         view
     }
 
@@ -207,6 +207,7 @@ pub(crate) fn describe(view: &View, payload: &Payload) -> Payload {
     let Some((generation, name)) = Generation::split(&item.name).filter(|_| item.part != Part::Receipt) else {
         return Payload { kind: Kind::Item(Arc::new(Item { name: Bytes::new(), ..*item })), ..payload.clone() };
     };
+    let name = if generation.kind == Type::List { list::describe(&name) } else { name };
     let until_ms = if let Part::Expiry(own) = item.part { own.until_ms } else { view.expiry_of(generation).until_ms };
     Payload { expires_ms: expiry(until_ms), kind: Kind::Item(Arc::new(Item { name, ..*item })), ..payload.clone() }
 }

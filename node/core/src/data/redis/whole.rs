@@ -1,11 +1,14 @@
 //! A Redis key under a leader. Like a map, it is one value whose bytes are a state with a single writer. That value
 //! expires with the key, and a missing key is a tombstone.
 
-use super::{Snapshot, View};
+use bytes::Bytes;
+
+use super::generation::Generation;
+use super::{Snapshot, Type, View};
 use crate::base::id::RequestId;
-use crate::data::causality::{Payload, State};
-use crate::data::map::expiry;
+use crate::data::causality::{Item, Part, Payload, State};
 use crate::data::map::whole::{enclose, inner};
+use crate::data::map::{expiry, items};
 use crate::data::winner::winner;
 
 /// What a read at `wall_ms` shows of the winner of `state`.
@@ -22,5 +25,13 @@ pub(crate) fn version(state: &State, wall_ms: u64) -> u128 {
 /// The payload that holds `key`.
 pub(crate) fn wrap(key: &State, request: RequestId, update_hash: u64) -> Payload {
     let until_ms = View::lasts_until_ms(key);
-    enclose((until_ms > 0).then_some(key), request, update_hash, expiry(until_ms))
+    let kinds = items(key).filter(|(.., item)| matches!(item.part, Part::Field { .. }));
+    let new_kind = kinds.filter_map(|(.., item)| Generation::of(&item.name)).find(|it| it.kind.feature().is_some());
+    let name = Bytes::from(new_kind.map_or("", |generation| generation.kind.name()));
+    enclose((until_ms > 0).then_some((name, key)), request, update_hash, expiry(until_ms))
+}
+
+/// The type that such a payload names. It names only those that release 0.4.0 lacks, so no write needs to decode it.
+pub(super) fn type_named(item: &Item) -> Option<Type> {
+    Type::ALL.into_iter().find(|kind| item.name == kind.name())
 }

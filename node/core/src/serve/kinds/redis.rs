@@ -7,6 +7,8 @@
 //!
 //! Not here: the types of Redis, and what commands do to a state (`data/redis`).
 
+use bytes::Bytes;
+
 use super::map::author;
 use super::{Change, Computed};
 use crate::base::feature::Feature;
@@ -38,6 +40,10 @@ pub(super) fn check(shared: &Shared, key: &Key, transaction: &EncodedTransaction
     }
     let why = decode(transaction)?.steps.iter().find_map(|step| match step {
         Step::Command(command, _) => command.why_unavailable(&|feature| holder_without(shared, key, feature)),
+        Step::Restore { value: Some(value), .. } => {
+            let why = holder_without(shared, key, value.kind.feature()?)?;
+            Some(format!("the type {} is not available yet: {why}", value.kind.name()))
+        }
         Step::Script(_) | Step::Restore { .. } => None,
     });
     why.map_or(Ok(()), |why| Err(Failure::InvalidArgument(why)))
@@ -69,7 +75,7 @@ pub(super) fn compute(
 
 /// Runs a transaction on the winner of `held`.
 pub(super) fn compute_at_leader(
-    replica: &Replica,
+    replica: &mut Replica,
     put: &Put,
     transaction: &EncodedTransaction,
     held: &State,
@@ -106,7 +112,7 @@ fn decode(transaction: &EncodedTransaction) -> Result<Transaction, Failure> {
 
 /// Runs it on the items in `before`.
 fn run(
-    replica: &Replica,
+    replica: &mut Replica,
     put: &Put,
     transaction: &Transaction,
     before: &State,
@@ -123,7 +129,10 @@ fn run(
         interpreter: shared.settings.interpreter,
         holder_without: &|feature| holder_without(shared, &put.key, feature),
     };
-    let Ran { replies, state, has_grown, adds_items } = transaction.write(before, author, context)?;
+    let Ran { replies, state, has_grown, adds_items, has_popped } = transaction.write(before, author, context)?;
+    if has_popped && replica.shared.is_shared(&put.key) {
+        *replica.shared.shared_pops.entry(Bytes::copy_from_slice(&put.key.bucket_name())).or_default() += 1;
+    }
     let grown = state.as_ref().filter(|_| has_grown);
     let growth = grown.and_then(|after| replica.quotas.measure(put, || Growth::of_items(before, after)));
     let is_unchecked = transaction.grows_only_by_scripts() && !planted(Bug::FullDiskTakesAllScripts);

@@ -24,6 +24,7 @@ use crate::base::id::{ClusterId, Key};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Context, Payload};
 use crate::data::map::{Content, Entry};
+use crate::data::redis::{Outcome, Snapshot};
 use crate::serve::lead;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Failure, Get, Reply, Watched};
@@ -195,6 +196,9 @@ fn items(reply: &Reply) -> Vec<Item> {
     match reply {
         Reply::Get { siblings, .. } => siblings.iter().map(of_value).collect(),
         Reply::Map { entries, .. } => entries.iter().map(of_entry).collect(),
+        Reply::Redis { outcome: Outcome::Read(Snapshot { value: Some(value), version, .. }), .. } => {
+            vec![Item { bytes: value.size(), ..Item::new(3, &[], &version.to_be_bytes(), value.expires_ms) }]
+        }
         Reply::Put { .. } | Reply::Redis { .. } => Vec::new(),
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A group reads for a watch that has arrived or whose time is up, after a notification, when something that it showed
 //! expires, and every few seconds in case a notification was lost.
-//! Invariant: a group has one read at a time, and its reads begin at least [`READ_INTERVAL_MS`] apart.
+//! Invariant: a group has one read at a time, and its reads begin at least [`READ_INTERVAL_MS`] apart, or
+//! [`POP_INTERVAL_MS`].
 
 use std::collections::BTreeMap;
 
@@ -13,6 +14,8 @@ use crate::shared::Shared;
 use crate::shared::effect::{Failure, Get, Reply, Watched};
 
 const READ_INTERVAL_MS: u64 = 50;
+/// That of a Redis key. A blocking pop waits for it, and a job should not.
+const POP_INTERVAL_MS: u64 = 10;
 /// How long a group waits for a notification. On a node with over 1,000 groups it waits longer, so that their polls
 /// leave the processor to other requests.
 const POLL_MS: u64 = 5_000;
@@ -115,7 +118,8 @@ impl Group {
 
     pub(super) fn begin_read(&mut self, now: Time) {
         (self.read_count, self.read_at, self.is_postponed) = (self.read_count + 1, now, false);
-        (self.is_reading, self.is_invalid, self.not_before) = (true, false, now.plus(READ_INTERVAL_MS));
+        let interval_ms = if self.get.key.is_redis() { POP_INTERVAL_MS } else { READ_INTERVAL_MS };
+        (self.is_reading, self.is_invalid, self.not_before) = (true, false, now.plus(interval_ms));
     }
 
     /// Returns the watches that this read ends.

@@ -146,6 +146,7 @@ pub const MAPS: &[(Bug, Invariant)] = &[
 /// The same for the bugs of Redis keys.
 pub const REDIS: &[(Bug, Invariant)] = &[
     (Bug::OneGenerationForEver, Invariant::ExpiriesAreKept),
+    (Bug::PositionAlone, Invariant::ChangesStay),
     (Bug::LongestTtlWins, Invariant::ExpiriesAreKept),
     (Bug::ExpireWritesFields, Invariant::RemovedForGood),
     (Bug::RedisTimeOnlyFromClock, Invariant::LastWriteWins),

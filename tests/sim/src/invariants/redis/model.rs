@@ -52,12 +52,19 @@ pub struct Model {
     /// Whether it has chosen a time to live, or chosen to have none.
     pub has_chosen_expiry: bool,
     wall_ms: u64,
+    /// The names under which a node has stored the elements that the transaction pushes.
+    names: BTreeMap<Bytes, Bytes>,
 }
 
 impl Model {
     /// Runs the steps on `value`, while the clock shows `wall_ms`.
     pub fn run(value: Option<Value>, steps: &[Step], wall_ms: u64) -> Model {
-        let mut model = Model { value, wall_ms, ..Model::default() };
+        Model::run_as_stored(value, steps, wall_ms, BTreeMap::new())
+    }
+
+    /// The same, but a pushed element takes its name from `names`, if that puts it at the right end of its list.
+    pub fn run_as_stored(value: Option<Value>, steps: &[Step], wall_ms: u64, names: BTreeMap<Bytes, Bytes>) -> Model {
+        let mut model = Model { value, wall_ms, names, ..Model::default() };
         for step in steps {
             let Step::Command(command, words) = step else { unreachable!("clients send only commands") };
             let reply = model.command(command.name, words).unwrap_or_else(|kind| Frame::Error(kind.into()));
@@ -91,6 +98,11 @@ impl Model {
             ("SADD", [name]) => self.put(Type::Set, name, &Bytes::new())?,
             ("HDEL", [name]) => self.remove(Type::Hash, name)?,
             ("SREM", [name]) => self.remove(Type::Set, name)?,
+            ("ZADD", [score, name]) => self.put(Type::SortedSet, name, score)?,
+            ("ZREM", [name]) => self.remove(Type::SortedSet, name)?,
+            ("ZPOPMIN", []) => return self.pop_lowest(),
+            ("LPUSH" | "RPUSH", [element]) => return self.push(command == "LPUSH", element),
+            ("LPOP" | "RPOP", []) => return self.pop(command == "LPOP"),
             ("DEL", []) => {
                 self.clear();
                 exists
@@ -118,6 +130,37 @@ impl Model {
             self.expire(expires_ms);
         }
         Ok(Frame::OK)
+    }
+
+    fn push(&mut self, is_left: bool, element: &Bytes) -> Result<Frame, &'static str> {
+        let end = self.end(is_left)?.map(|(name, _)| name);
+        let is_beyond = |name: &&Bytes| end.as_ref().is_none_or(|end| if is_left { *name < end } else { *name > end });
+        let number = end.as_ref().and_then(|end| end.first_chunk()).map_or(1 << 127, |end| u128::from_be_bytes(*end));
+        let own = Bytes::copy_from_slice(&if is_left { number - 1 } else { number + 1 }.to_be_bytes());
+        let name = self.names.get(element).filter(is_beyond).cloned().unwrap_or(own);
+        self.store(Type::List, &name, element.clone(), Content::Value(element.clone()));
+        Ok(Frame::count(self.value.as_ref().map_or(0, |list| list.fields.len())))
+    }
+
+    fn pop(&mut self, is_left: bool) -> Result<Frame, &'static str> {
+        let Some((name, element)) = self.end(is_left)? else { return Ok(Frame::Nil) };
+        self.remove(Type::List, &name).map(|_| Frame::Bulk(element))
+    }
+
+    /// The name and the element at one end of the list.
+    fn end(&self, is_left: bool) -> Result<Option<(Bytes, Bytes)>, &'static str> {
+        self.field(Type::List, &Bytes::new())?;
+        let mut all = self.value.iter().flat_map(|list| list.fields.iter());
+        Ok(if is_left { all.next() } else { all.next_back() }.map(|(name, element)| (name.clone(), element.clone())))
+    }
+
+    fn pop_lowest(&mut self) -> Result<Frame, &'static str> {
+        self.field(Type::SortedSet, &Bytes::new())?;
+        let lowest = self.value.iter().flat_map(|it| it.fields.iter()).min_by_key(|(_, score)| number(score));
+        let Some((name, score)) = lowest.map(|(name, score)| (name.clone(), score.clone())) else {
+            return Ok(Frame::Array(Vec::new()));
+        };
+        self.remove(Type::SortedSet, &name).map(|_| Frame::Array(vec![Frame::Bulk(name), Frame::Double(score)]))
     }
 
     /// Returns whether the name is new.
@@ -162,7 +205,7 @@ impl Model {
     }
 
     fn store(&mut self, kind: Type, name: &Bytes, field: Bytes, content: Content) {
-        let value = self.value.get_or_insert(Value { kind, fields: BTreeMap::new(), expires_ms: None });
+        let value = self.value.get_or_insert_with(|| Value::new(kind, BTreeMap::new(), None));
         value.fields.insert(name.clone(), field);
         self.added.push((name.clone(), content));
     }

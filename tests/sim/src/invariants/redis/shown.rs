@@ -193,9 +193,9 @@ impl<'a> View<'a> {
         possible.map(|ttl| ttl.rank.1).chain(may_be_over.then_some(0)).collect()
     }
 
-    /// The other fields of the same name, if this is a field.
+    /// The other fields of the same name, if this is a field. No element of a list may hide another.
     fn rivals(&self, item: &Item) -> impl Iterator<Item = &Item> {
-        let is_field = |item: &Item| matches!(item.content, Content::Value(_));
+        let is_field = |item: &Item| matches!(item.content, Content::Value(_)) && item.kind != Type::List;
         let others = self.story.items.iter().filter(move |other| other.rank != item.rank && is_field(item));
         others.filter(move |other| is_field(other) && other.kind == item.kind && other.name == item.name)
     }

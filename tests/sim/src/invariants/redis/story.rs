@@ -130,7 +130,9 @@ impl Story {
         let (saw, found) = (self.seen_by(before), redis::read(before, false, wall_ms).value);
         let view = View::exact(self, saw, wall_ms);
         let shown = view.check(found.as_ref())?;
-        let model = Model::run(found, steps, wall_ms);
+        let name_of =
+            |(_, it): &(Dot, &Payload)| Some((it.value.clone()?, trace::client_name(&it.item()?.name).to_vec().into()));
+        let model = Model::run_as_stored(found, steps, wall_ms, minted.iter().filter_map(name_of).collect());
         require(!model.is_idle(), Invariant::ChangesStay, || "a transaction without edits has written".to_owned())?;
         let by = (1 as Writes).checked_shl(self.write_count).expect("clients send few enough writes");
         let kept = |at: &usize| !model.is_cleared && !model.removed.contains(&self.items[*at].name);

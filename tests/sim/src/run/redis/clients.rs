@@ -31,9 +31,14 @@ const HITS: &[&str] = &["INCRBY $n"];
 const HASHES: &[&str] =
     &["HSET a $v", "HSET a $v; PEXPIREAT $t", "HINCRBY n $n", "HINCRBY n $n", "HSET n $n", "HDEL a", "HDEL n"];
 const SETS: &[&str] = &["SADD x", "SADD y", "SADD x; PEXPIREAT $t", "SREM x", "SREM y"];
+const QUEUES: &[&str] = &["RPUSH $v", "RPUSH $v", "RPUSH $v; PEXPIREAT $t", "LPUSH $v", "LPOP", "LPOP", "RPOP"];
+const RANKINGS: &[&str] = &["ZADD $n x", "ZADD $n y", "ZADD $n z; PEXPIREAT $t", "ZREM x", "ZPOPMIN"];
 const LOCKS: &[&str] = &["SET $v NX", "SET $v NX", "DEL"];
 /// A seed takes its writes from one of these.
-const MENUS: [&[&[&str]]; 10] = [
+const MENUS: [&[&[&str]]; 13] = [
+    &[QUEUES],
+    &[RANKINGS],
+    &[QUEUES, RANKINGS, SETS],
     &[HITS],
     &[LOCKS],
     &[HASHES],

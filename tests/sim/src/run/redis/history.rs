@@ -35,9 +35,10 @@ impl Operation {
     fn after(&self, before: &Option<Value>) -> Option<Option<Value>> {
         let (outcome, wish) = (self.end.as_ref().map(|(_, outcome)| outcome), &self.wish);
         let Some(transaction) = &wish.transaction else {
-            return matches!(outcome, Some(Outcome::Read(read)) if read.value == *before).then(|| before.clone());
+            return matches!(outcome, Some(Outcome::Read(read)) if Self::id_of(&read.value) == Self::id_of(before))
+                .then(|| before.clone());
         };
-        if wish.watched.as_ref().is_some_and(|read| read.value != *before) {
+        if wish.watched.as_ref().is_some_and(|read| Self::id_of(&read.value) != Self::id_of(before)) {
             return None;
         }
         // A deadline that has passed ends the key in the middle of its transaction, which only ever ends with one.
@@ -52,7 +53,9 @@ impl Operation {
 
     /// Whether its answer says that it has changed nothing, if it fits a value and leaves that as it is.
     fn is_like_a_read(&self) -> bool {
-        let is_refusal = |reply: &Frame| matches!(reply, Frame::Nil | Frame::Error(_) | Frame::Integer(0));
+        let is_refusal = |reply: &Frame| {
+            matches!(reply, Frame::Nil | Frame::Error(_) | Frame::Integer(0)) || *reply == Frame::Array(Vec::new())
+        };
         match &self.end {
             Some((_, Outcome::Ran(replies))) => replies.iter().all(is_refusal),
             _ => self.wish.transaction.is_none(),
@@ -116,10 +119,13 @@ fn line(Operation { id, wish, start, end, .. }: &Operation) -> String {
 
 impl Linearizable for Operation {
     type State = Option<Value>;
-    type Id = Option<(Type, BTreeMap<Bytes, Bytes>, Option<u64>)>;
+    type Id = Option<(Type, Vec<(Bytes, Bytes)>, Option<u64>)>;
 
+    /// The names in a list are private to whoever has pushed.
     fn id_of(value: &Option<Value>) -> Self::Id {
-        value.clone().map(|value| (value.kind, value.fields, value.expires_ms))
+        let Value { kind, fields, expires_ms } = value.as_ref()?;
+        let name = |name: &Bytes| if *kind == Type::List { Bytes::new() } else { name.clone() };
+        Some((*kind, fields.iter().map(|(it, field)| (name(it), field.clone())).collect(), *expires_ms))
     }
 
     fn span(&self) -> (Time, Option<Time>) {

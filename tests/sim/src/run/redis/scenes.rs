@@ -8,7 +8,7 @@ use bytes::Bytes;
 use driftkv_core::effect::{Failure, Put, Reply};
 use driftkv_core::layout::Order;
 use driftkv_core::message::{Handover, Message};
-use driftkv_core::redis::{Frame, Outcome, Snapshot, Transaction};
+use driftkv_core::redis::{Frame, Outcome, Snapshot, Transaction, Type};
 
 use crate::invariants::Invariant::{self, ChangesStay, ExpiriesAreKept, LastWriteWins, RemovedForGood};
 use crate::invariants::redis::model::transaction;
@@ -30,6 +30,9 @@ scenes! {
     a_loser_stays_hidden: Three,
     an_add_survives_a_remove: Three,
     the_newer_type_shows: Three,
+    concurrent_pushes_all_stay: Three,
+    both_sides_pop_one_element_and_lose_no_other: Three,
+    the_newer_score_wins: Three,
     a_counter_does_not_lose_its_ttl: Three,
     an_increment_outlives_a_delete_but_not_its_ttl: Three,
     an_extension_does_not_revive_an_expired_count: Three,
@@ -71,7 +74,10 @@ fn split(stage: &mut Stage, before: &str, steps: &[(usize, &str)], expected: (In
 
 fn expect_shown(stage: &mut Stage, (invariant, expected): (Invariant, &str)) {
     let value = read(stage, LEFT).and_then(|read| read.value);
-    let field = |(name, field): (&Bytes, &Bytes)| format!(" {}{}", name.escape_ascii(), field.escape_ascii());
+    let is_list = value.as_ref().is_some_and(|value| value.kind == Type::List);
+    let field = |(name, field): (&Bytes, &Bytes)| {
+        format!(" {}{}", if is_list { &[] } else { &name[..] }.escape_ascii(), field.escape_ascii())
+    };
     let shown = value.map(|value| value.kind.name().to_owned() + &value.fields.iter().map(field).collect::<String>());
     let shown = shown.unwrap_or_else(|| "none".to_owned());
     stage.expect(invariant, shown == expected, &format!("the key shows {expected:?}, and it shows {shown:?}"));
@@ -154,6 +160,20 @@ fn a_loser_stays_hidden(stage: &mut Stage) {
 
 fn an_add_survives_a_remove(stage: &mut Stage) {
     split(stage, "SADD x", &[(RIGHT, "SADD x"), (LEFT, "SREM x")], (ChangesStay, "set x"));
+}
+
+fn concurrent_pushes_all_stay(stage: &mut Stage) {
+    let steps = [(LEFT, "RPUSH b"), (RIGHT, "RPUSH c"), (LEFT, "RPUSH d"), (RIGHT, "LPUSH y"), (LEFT, "LPUSH x")];
+    split(stage, "RPUSH a", &steps, (ChangesStay, "list x y a b c d"));
+}
+
+fn both_sides_pop_one_element_and_lose_no_other(stage: &mut Stage) {
+    split(stage, "RPUSH a; RPUSH b", &[(LEFT, "LPOP"), (RIGHT, "LPOP; RPUSH c")], (ChangesStay, "list b c"));
+}
+
+fn the_newer_score_wins(stage: &mut Stage) {
+    let steps = [(LEFT, "ZADD 64 x; ZADD 16 y"), (RIGHT, "ZADD 4 x")];
+    split(stage, "ZADD 1 x", &steps, (LastWriteWins, "zset x4 y16"));
 }
 
 fn the_newer_type_shows(stage: &mut Stage) {

@@ -148,7 +148,7 @@ impl Oracle {
                     let (horizon, wall_ms) =
                         (world.layout(world.cluster_of(node)).horizon_of(key), world.clock(node).0);
                     let value = redis::read(&without_evicted(&state, horizon), false, wall_ms).value;
-                    let mut shown = Fields::from_iter(value.into_iter().flat_map(|value| value.fields));
+                    let mut shown = fields_of(value);
                     shown.extend(state.live(wall_ms).into_iter().filter_map(|it| Some((Bytes::new(), it.value?))));
                     if let Some(field) = shown.intersection(replaced).next() {
                         return world.breach(
@@ -198,9 +198,7 @@ impl Change {
 pub fn shown_in(reply: Reply) -> Option<Fields> {
     match reply {
         Reply::Get { siblings, .. } => siblings.into_iter().map(|it| Some((Bytes::new(), it.value?))).collect(),
-        Reply::Redis { outcome: Outcome::Read(read), .. } => {
-            Some(read.value.into_iter().flat_map(|it| it.fields).collect())
-        }
+        Reply::Redis { outcome: Outcome::Read(read), .. } => Some(fields_of(read.value)),
         Reply::Redis { outcome: Outcome::Ran(replies), .. } => {
             let Some(Frame::Map(pairs)) = replies.into_iter().next() else { unreachable!("HGETALL comes first") };
             let bytes = |frame: &Frame| {
@@ -210,4 +208,8 @@ pub fn shown_in(reply: Reply) -> Option<Fields> {
         }
         _ => None,
     }
+}
+
+fn fields_of(value: Option<redis::Value>) -> Fields {
+    value.iter().flat_map(|it| it.fields.iter()).map(|(name, field)| (name.clone(), field.clone())).collect()
 }

@@ -1,20 +1,22 @@
-//! The commands for hashes and sets. A set is a hash whose fields are empty, so many serve both.
+//! The commands for hashes and sets. A set is a hash whose fields are empty, so many serve both, and some
+//! serve lists and sorted sets too.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use twox_hash::XxHash3_64;
 
-use super::{NO_FLOAT, first, number};
+use super::{NO_FLOAT, bulks, first, kind_of, number};
 use crate::data::redis::decimal::{Decimal, Unfit};
 use crate::data::redis::draft::Draft;
 use crate::data::redis::{Frame, ScanOptions, Type};
 
 /// The most steps that the patterns of one transaction may take, because the node does nothing else meanwhile.
 const MATCH_STEPS_MAX: usize = 4 << 20;
-
-fn kind_of(command: &str) -> Type {
-    if command.starts_with('H') { Type::Hash } else { Type::Set }
-}
+/// A page has about so many names, unless `COUNT` asks for more. Each page costs a pass over all names.
+const PAGE_NAMES: (u64, u64) = (1_000, 10_000);
+/// All cursors are below this, so that JavaScript can hold them.
+const CURSOR_END: u64 = 1 << 53;
 
 pub(super) fn put_fields(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<Frame, Frame> {
     let (pairs @ [_, ..], []) = words.as_chunks() else { return Err(Frame::wrong_arity(command)) };
@@ -28,7 +30,7 @@ pub(super) fn put_members(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result
 
 pub(super) fn put_if_missing(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
     let ([name, value], _) = first(words)?;
-    if draft.fields(Type::Hash)?.contains_key(name) {
+    if draft.fields(Type::Hash)?.contains(name) {
         return Ok(false.into());
     }
     draft.put(Type::Hash, BTreeMap::from([(name.clone(), value.clone())])).map(Frame::count)
@@ -69,12 +71,12 @@ pub(super) fn length(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Fram
 
 pub(super) fn has(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<Frame, Frame> {
     let ([name], _) = first(words)?;
-    Ok(draft.fields(kind_of(command))?.contains_key(name).into())
+    Ok(draft.fields(kind_of(command))?.contains(name).into())
 }
 
 pub(super) fn has_many(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
     let members = draft.fields(Type::Set)?;
-    Ok(Frame::Array(words.iter().map(|member| members.contains_key(member).into()).collect()))
+    Ok(Frame::Array(words.iter().map(|member| members.contains(member).into()).collect()))
 }
 
 pub(super) fn count(draft: &mut Draft, command: &str, _: &[Bytes]) -> Result<Frame, Frame> {
@@ -91,26 +93,28 @@ pub(super) fn all(draft: &mut Draft, command: &str, _: &[Bytes]) -> Result<Frame
     })
 }
 
-/// The first page has everything.
+/// A cursor is a place among the hashes of the names, so a name that stays is returned once whatever else changes.
 pub(super) fn scan(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<Frame, Frame> {
     let (([cursor], options), kind) = (first(words)?, kind_of(command));
-    ScanOptions::cursor(cursor)?;
-    let fields = draft.fields(kind)?;
+    let (cursor, fields) = (ScanOptions::cursor(cursor)?, draft.fields(kind)?.clone());
     let options = if fields.is_empty() { ScanOptions::default() } else { ScanOptions::parse(options)? };
-    if options.kind.is_some() || (options.omits_values && kind == Type::Set) {
+    let has_wrong_option =
+        (options.omits_values && kind != Type::Hash) || (options.omits_scores && kind != Type::SortedSet);
+    if options.kind.is_some() || has_wrong_option {
         return Err(Frame::syntax_error());
     }
-    let steps = options.pattern.iter().flat_map(|pattern| fields.keys().map(|name| pattern.cost(name.len())));
+    let wanted = options.count.unwrap_or(0).clamp(PAGE_NAMES.0, PAGE_NAMES.1);
+    let end = cursor.saturating_add(CURSOR_END.div_ceil((fields.len() as u64).div_ceil(wanted).max(1)));
+    let is_on_page = |name: &Bytes| (cursor..end).contains(&(XxHash3_64::oneshot(name) % CURSOR_END));
+    let page = Vec::from_iter(fields.iter().filter(|(name, _)| is_on_page(name)));
+    let steps = options.pattern.iter().flat_map(|pattern| page.iter().map(|(name, _)| pattern.cost(name.len())));
     draft.match_steps += steps.sum::<usize>();
     if draft.match_steps > MATCH_STEPS_MAX {
         return Err(draft.exceed("matching these names is beyond the limit of driftkv; use a shorter pattern, or none"));
     }
-    let width = if kind == Type::Hash && !options.omits_values { 2 } else { 1 };
-    let found = draft.fields(kind)?.iter().filter(|(name, _)| options.takes(name));
+    let width = if kind == Type::Set || options.omits_values || options.omits_scores { 1 } else { 2 };
+    let found = page.into_iter().filter(|(name, _)| options.takes(name));
     let found = bulks(found.flat_map(|(name, value)| [name, value].into_iter().take(width)));
-    Ok(Frame::Array(vec![Frame::Bulk("0".into()), Frame::Array(found)]))
-}
-
-fn bulks<'a>(all: impl Iterator<Item = &'a Bytes>) -> Vec<Frame> {
-    all.cloned().map(Frame::Bulk).collect()
+    let next = if end < CURSOR_END { end } else { 0 };
+    Ok(Frame::Array(vec![Frame::Bulk(next.to_string().into()), Frame::Array(found)]))
 }

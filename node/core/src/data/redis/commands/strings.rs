@@ -129,7 +129,7 @@ fn set_with(draft: &mut Draft, command: &str, value: &Bytes, options: &Options) 
         draft.put(Type::String, fields)?;
     } else {
         let expires_ms = if keeps_expiry { draft.expires_ms() } else { expires_ms };
-        draft.replace(Value { kind: Type::String, fields, expires_ms })?;
+        draft.replace(Value::new(Type::String, fields, expires_ms))?;
     }
     Ok(old.unwrap_or(Frame::OK))
 }

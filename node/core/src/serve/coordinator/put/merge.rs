@@ -36,7 +36,7 @@ pub(super) fn merge(replica: &mut Replica, start: &PutStart) -> Result<Result<(S
     if is_too_new && !planted(Bug::NewerStateMerged) {
         return Ok(Err(Failure::InvalidArgument("a state needs a newer release on all its nodes".to_owned())));
     }
-    if let Err(failure) = replica.shared.check_level(&put.key, &incoming)
+    if let Err(failure) = replica.shared.check_level(feature_needed(&put.key, &incoming))
         && !is_too_new
     {
         return Ok(Err(failure));

@@ -11,6 +11,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::StoreError;
 use crate::data::causality::{Actor, Context, Payload, State};
 use crate::data::map::ProvisionalClock;
+use crate::data::needs::feature_needed;
 use crate::data::record::Record;
 use crate::serve::admission::{Basis, Verdict};
 use crate::serve::coordinator::Role;
@@ -55,7 +56,9 @@ pub(super) fn save(
     let basis = Basis { context, held: &local.record.state, seen: if is_merged { &nothing } else { seen } };
     let attempt = Attempt { put, is_fallback: *role == Role::Fallback, began_ms: *began_ms, provisional_clock };
     let computed = kinds::compute(replica, attempt, &local.record, basis).and_then(|computed| match &computed.change {
-        Some(Change::Items { state, .. }) => replica.shared.check_level(&put.key, state).map(|()| computed),
+        Some(Change::Items { state, .. }) => {
+            replica.shared.check_level(feature_needed(&put.key, state)).map(|()| computed)
+        }
         _ => Ok(computed),
     });
     let Computed { change, reply, .. } = match computed.and_then(|it| it.cost.admit(replica, put, basis).map(|_| it)) {

@@ -12,6 +12,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::StoreError;
 use crate::data::applied::{self, AppliedPut};
 use crate::data::causality::{Context, Payload, State};
+use crate::data::needs::feature_for;
 use crate::data::winner::{term_of, winner};
 use crate::serve::admission::{Basis, Verdict};
 use crate::serve::kinds::{self, Computed};
@@ -131,6 +132,9 @@ fn compute_admitted(replica: &mut Replica, put: &Put, held: &State) -> Result<Co
         return Ok(Computed::of(None));
     }
     let computed = kinds::compute_at_leader(replica, put, held)?;
+    if let Some(payload) = &computed.change {
+        replica.shared.check_level(feature_for(&put.key, payload))?;
+    }
     computed.cost.admit(replica, put, basis).map(|_| computed)
 }
 
