@@ -22,6 +22,7 @@ use prometheus_client::registry::{Registry, Unit};
 use crate::metrics::requests::Requests;
 use crate::store::disk::Written;
 
+pub mod pubsub;
 mod redis;
 mod redis_errors;
 mod regions;
@@ -153,6 +154,7 @@ struct Inner {
     requests: Requests,
     redis: redis::RedisRefusals,
     redis_errors: redis_errors::RedisErrors,
+    pubsub: pubsub::PubSubMetrics,
 }
 
 /// The metrics of one kind of operation.
@@ -195,6 +197,7 @@ impl Default for Inner {
             requests: Requests::default(),
             redis: Default::default(),
             redis_errors: Default::default(),
+            pubsub: Default::default(),
             registry: Registry::default(),
             outcomes: outcomes.clone(),
         };
@@ -225,6 +228,7 @@ impl Default for Inner {
         registry.register("redis_refusals", help, inner.redis.family.clone());
         let help = "Redis commands that were refused, by the name of the command or the limit";
         registry.register("redis_errors", help, inner.redis_errors.family.clone());
+        inner.pubsub.register(&mut registry);
         Inner { registry, ..inner }
     }
 }
@@ -315,6 +319,11 @@ impl Metrics {
     /// Those for want of an allowance, by database.
     pub fn redis(&self) -> &redis::RedisRefusals {
         &self.0.redis
+    }
+
+    /// The metrics of Redis pub/sub.
+    pub fn pubsub(&self) -> &pubsub::PubSubMetrics {
+        &self.0.pubsub
     }
 
     /// The requests of all kinds, for `Status`.

@@ -367,10 +367,12 @@ impl Services {
     ) -> Option<redis::Listener> {
         tokio::spawn(drain::run(handle.clone(), Arc::clone(&identity)));
         let (scripts, faults) = (redis::Scripts::default(), network.faults.clone());
+        let pubsub =
+            redis::PubSub::start(config, Arc::clone(&identity), faults.clone(), handle.metrics().pubsub().clone());
         let peer =
-            PeerServer::new(PeerApi::new(Arc::clone(&identity), faults.clone(), handle.clone(), scripts.clone()))
-                .max_decoding_message_size(FRAME_BYTES_MAX)
-                .max_encoding_message_size(FRAME_BYTES_MAX);
+            PeerApi::new(Arc::clone(&identity), faults.clone(), handle.clone(), scripts.clone(), Arc::clone(&pubsub));
+        let peer =
+            PeerServer::new(peer).max_decoding_message_size(FRAME_BYTES_MAX).max_encoding_message_size(FRAME_BYTES_MAX);
         let peer = Bounded::new(peer, FRAME_BYTES_MAX);
         self.tasks.spawn(listen(
             port,
@@ -384,7 +386,7 @@ impl Services {
         self.kv.send_replace(Some(kv.clone().into_service().with_regions(RegionApi::service(handle.clone(), network))));
         self.admin
             .send_replace(Some(AdminApi::new(handle.clone(), faults, config, Arc::clone(&identity)).into_service()));
-        redis_port.map(|port| redis::Listener::start(port, config, kv, identity, scripts))
+        redis_port.map(|port| redis::Listener::start(port, config, kv, identity, scripts, pubsub))
     }
 
     /// Closes the ports, and gives the streams a moment to end.

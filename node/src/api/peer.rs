@@ -5,12 +5,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::api::redis::Scripts;
+use crate::api::redis::{PubSub, Scripts};
 use driftkv_core::id::Incarnation;
 use driftkv_core::message::Class;
 use driftkv_proto::v1::peer_server::Peer;
-use driftkv_proto::v1::{Handshake, PeerFrame};
-use driftkv_proto::v1::{ScriptReply, ScriptRequest};
+use driftkv_proto::v1::{BroadcastAnswer, BroadcastFrame, Handshake, PeerFrame, ScriptReply, ScriptRequest};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -23,7 +22,7 @@ use crate::peers::identity::{ANSWERS_MAX, Back};
 use crate::peers::inbound::Inbound;
 
 /// How long a caller may take to shake hands.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Answers = ReceiverStream<Result<PeerFrame, Status>>;
 
@@ -33,12 +32,19 @@ pub struct PeerApi {
     faults: Faults,
     handle: Handle,
     scripts: Scripts,
+    pubsub: Arc<PubSub>,
 }
 
 impl PeerApi {
     /// Hands what arrives to the engine behind `handle`.
-    pub fn new(identity: Arc<Identity>, faults: Faults, handle: Handle, scripts: Scripts) -> PeerApi {
-        PeerApi { identity, faults, handle, scripts }
+    pub fn new(
+        identity: Arc<Identity>,
+        faults: Faults,
+        handle: Handle,
+        scripts: Scripts,
+        pubsub: Arc<PubSub>,
+    ) -> PeerApi {
+        PeerApi { identity, faults, handle, scripts, pubsub }
     }
 
     async fn accept(&self, class: Class, mut frames: Streaming<PeerFrame>) -> Result<Response<Answers>, Status> {
@@ -109,6 +115,7 @@ fn hello(handshake: Handshake) -> PeerFrame {
 impl Peer for PeerApi {
     type ForegroundStream = Answers;
     type BackgroundStream = Answers;
+    type BroadcastStream = ReceiverStream<Result<BroadcastAnswer, Status>>;
 
     async fn foreground(&self, request: Request<Streaming<PeerFrame>>) -> Result<Response<Answers>, Status> {
         self.accept(Class::Foreground, request.into_inner()).await
@@ -120,5 +127,12 @@ impl Peer for PeerApi {
 
     async fn script(&self, request: Request<ScriptRequest>) -> Result<Response<ScriptReply>, Status> {
         Ok(Response::new(self.scripts.answer(request.get_ref())))
+    }
+
+    async fn broadcast(
+        &self,
+        request: Request<Streaming<BroadcastFrame>>,
+    ) -> Result<Response<Self::BroadcastStream>, Status> {
+        Arc::clone(&self.pubsub).accept(request.into_inner()).await.map(Response::new)
     }
 }

@@ -8,6 +8,8 @@
 //! 4. `store` hands each to the engine, and repeats what certainly had no effect. `keyspace` lists and renames.
 //! 5. `errors` counts the refusals among the replies, and gives errors their codes.
 //!
+//! `pubsub` has the commands for channels, whose messages go from listener to listener.
+//!
 //! Invariants: a write whose outcome is unknown is never repeated. No error begins with `TRYAGAIN` or `LOADING`, because
 //! some clients then repeat a whole pipeline.
 //! Not here: what a command does to its key, which core decides.
@@ -20,6 +22,7 @@ mod info;
 mod keyspace;
 pub mod lua;
 mod parser;
+mod pubsub;
 mod script_queue;
 mod scripts;
 mod server_commands;
@@ -39,6 +42,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_stream::StreamExt;
 
+pub use pubsub::PubSub;
 pub use scripts::Scripts;
 pub use server_commands::{SERVER_COMMANDS, ServerCommand};
 
@@ -60,6 +64,7 @@ struct RedisApi {
     databases: Databases,
     identity: Arc<Identity>,
     scripts: Scripts,
+    pubsub: Arc<PubSub>,
     script_queues: script_queue::ScriptQueues,
     statistics: info::Statistics,
     /// Whether the errors that Valkey would not have given begin with other words than `ERR`.
@@ -96,12 +101,14 @@ impl Listener {
         kv: KvApi,
         identity: Arc<Identity>,
         scripts: Scripts,
+        pubsub: Arc<PubSub>,
     ) -> Listener {
         let api = Arc::new(RedisApi {
             kv,
             databases: config.redis.clone(),
             identity,
             scripts,
+            pubsub,
             script_queues: Default::default(),
             statistics: Default::default(),
             has_error_codes: config.redis_error_codes,

@@ -41,7 +41,8 @@ const CROWDED_OUT: &str = "too many requests are half sent to this port, and thi
 /// gRPC puts a flag and a length before each message.
 pub(super) const PREFIX_BYTES: usize = 5;
 /// The methods whose callers send a stream of messages.
-pub(super) const STREAMS: [&str; 5] = ["Session", "Exchange", "Foreground", "Background", "ServerReflectionInfo"];
+pub(super) const STREAMS: [&str; 6] =
+    ["Session", "Exchange", "Foreground", "Background", "Broadcast", "ServerReflectionInfo"];
 
 /// Wakes the handler of a stream when a part of a message has come, which gRPC would not tell it.
 #[derive(Clone, Debug, Default)]

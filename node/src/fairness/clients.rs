@@ -85,6 +85,8 @@ struct Connection {
     is_closed: AtomicBool,
     /// Whether it has called the HTTP API over HTTP/2.
     is_http2: AtomicBool,
+    /// Whether it waits for the messages of Redis channels. It is not idle then, however long none comes.
+    is_subscribed: AtomicBool,
     /// The bytes of replies that it has not read.
     replies: AtomicUsize,
     /// How many of its calls read nothing now, and about how many bytes it has sent them since.
@@ -146,7 +148,7 @@ impl Clients {
         open.next += 1;
         let (port, number, progress_ms, valid_ms) =
             (self.clone(), open.next, self.now_ms().into(), self.now_ms().into());
-        let (user, is_closed, is_http2, replies, blocked, requests, large_replies) = Default::default();
+        let (user, is_closed, is_http2, is_subscribed, replies, blocked, requests, large_replies) = Default::default();
         let client = Client(Arc::new(Connection {
             port,
             number,
@@ -155,6 +157,7 @@ impl Clients {
             cut,
             is_closed,
             is_http2,
+            is_subscribed,
             replies,
             blocked,
             requests,
@@ -279,7 +282,9 @@ impl Client {
             let count = |user: &str| sums.get(user).copied().unwrap_or(0);
             let others =
                 open.clients.values().filter(|other| other.seats() > 0 && count(other.user()) > count(user) + 1);
-            let idlest = others.max_by_key(|other| (count(other.user()), u64::MAX - other.0.progress_ms.load(Relaxed)));
+            let idleness =
+                |other: &Client| (!other.0.is_subscribed.load(Relaxed), u64::MAX - other.0.progress_ms.load(Relaxed));
+            let idlest = others.max_by_key(|other| (count(other.user()), idleness(other)));
             let Some(idlest) = idlest.cloned() else {
                 self.0.port.refused();
                 let (who, own) = (named(user), count(user));
@@ -302,6 +307,11 @@ impl Client {
     /// It calls the HTTP API over HTTP/2.
     pub fn note_http2(&self) {
         self.0.is_http2.store(true, Relaxed);
+    }
+
+    /// A subscriber is the last of its user's connections that must make room for another user.
+    pub fn set_subscribed(&self, is_subscribed: bool) {
+        self.0.is_subscribed.store(is_subscribed, Relaxed);
     }
 
     /// The connection has ended.

@@ -16,7 +16,7 @@ use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Process};
 use driftkv_core::layout::{Layout, Member};
 use driftkv_proto::PROTOCOL_VERSION;
 use driftkv_proto::v1::{Handshake, PeerFrame};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tonic::Status;
 
 use super::place::Place;
@@ -41,6 +41,7 @@ pub struct Identity {
     started: Instant,
     synced: AtomicU64,
     known: RwLock<Option<Arc<Known>>>,
+    layouts: watch::Sender<()>,
     /// The newest stream on which each node called us.
     callers: Mutex<BTreeMap<Incarnation, Back>>,
     /// Where peers are now, if an operator said so.
@@ -87,6 +88,7 @@ impl Identity {
             started: Instant::now(),
             synced: AtomicU64::new(0),
             known: RwLock::new(None),
+            layouts: watch::Sender::new(()),
             callers: Mutex::new(BTreeMap::new()),
             met: Mutex::new(BTreeMap::new()),
         }
@@ -102,6 +104,17 @@ impl Identity {
         let known = self.known();
         let others = known.iter().flat_map(|known| &known.members).filter(|(member, _)| **member != self.incarnation);
         others.map(|(_, named)| named.address.clone()).collect()
+    }
+
+    /// The other members of the layout.
+    pub fn peers(&self) -> Vec<Incarnation> {
+        let known = self.known();
+        known.iter().flat_map(|known| known.members.keys().copied()).filter(|peer| *peer != self.incarnation).collect()
+    }
+
+    /// Changes with each layout that this node adopts.
+    pub fn layouts(&self) -> watch::Receiver<()> {
+        self.layouts.subscribe()
     }
 
     pub(super) fn process(&self) -> Process {
@@ -125,6 +138,7 @@ impl Identity {
         };
         self.met.lock().unwrap_or_else(PoisonError::into_inner).retain(|peer, _| is_same(peer));
         *self.known.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(known));
+        self.layouts.send_replace(());
     }
 
     /// Notes where a peer is now. This counts until the process ends.
@@ -138,13 +152,13 @@ impl Identity {
     }
 
     /// The name of a member, or else its incarnation.
-    pub(super) fn name(&self, member: Incarnation) -> String {
+    pub fn name(&self, member: Incarnation) -> String {
         let named = self.known().and_then(|known| Some(known.members.get(&member)?.name.clone()));
         named.unwrap_or_else(|| member.to_string())
     }
 
     /// Where to dial a peer; `None` if it is no member.
-    pub(super) fn address(&self, peer: Incarnation) -> Option<String> {
+    pub fn address(&self, peer: Incarnation) -> Option<String> {
         let met = self.met.lock().unwrap_or_else(PoisonError::into_inner).get(&peer).cloned();
         met.or_else(|| self.known()?.members.get(&peer).map(|member| member.address.clone()))
     }
@@ -216,6 +230,18 @@ impl Identity {
         };
         let (synced, level) = (CommitNo(theirs.synced_commit), theirs.level);
         Ok(Caller { incarnation, name, process: Process { boot, nonce: theirs.nonce }, synced, level })
+    }
+
+    /// The same for the answer to a stream that this node has opened to `peer`.
+    pub fn judge_callee(&self, peer: Incarnation, theirs: &Handshake) -> Result<Caller, String> {
+        if !theirs.refusal.is_empty() {
+            return Err(format!("the peer refuses the stream: {}", theirs.refusal));
+        }
+        let callee = self.judge(theirs)?;
+        if callee.incarnation != peer {
+            return Err(format!("incarnation {} answers at this address, not {peer}", callee.incarnation));
+        }
+        Ok(callee)
     }
 
     /// Remembers the way back to a caller.

@@ -29,13 +29,13 @@ use crate::faults::{DelayLine, Fate, Faults};
 use crate::security::{Era, Security};
 
 /// How long it may take to dial and shake hands.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a link tries to move to a new stream, and how long the old one may drain.
-const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(50);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(1);
+pub(crate) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// On a slow link, a ping waits long behind the data of the background stream. If the peer is gone, the
 /// foreground stream finds that out and ends both.
 const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(120);
@@ -141,13 +141,7 @@ impl Link {
     }
 
     fn judge(&self, theirs: Handshake) -> Result<Caller, String> {
-        if !theirs.refusal.is_empty() {
-            return Err(format!("the peer refuses the stream: {}", theirs.refusal));
-        }
-        let callee = self.identity.judge(&theirs)?;
-        if callee.incarnation != self.peer {
-            return Err(format!("incarnation {} answers at this address, not {}", callee.incarnation, self.peer));
-        }
+        let callee = self.identity.judge_callee(self.peer, &theirs)?;
         self.identity.hear_revocations(&theirs, self.handle.health());
         Ok(callee)
     }
@@ -339,12 +333,12 @@ async fn next(queue: &mut Option<mpsc::Receiver<Envelope>>) -> Option<Envelope> 
 }
 
 /// Why a call failed. A peer that refuses our certificate says so only in the error of the connection.
-fn cause(status: &tonic::Status) -> String {
+pub(crate) fn cause(status: &tonic::Status) -> String {
     std::error::Error::source(status).map_or_else(|| status.message().to_owned(), root)
 }
 
 /// The innermost cause of an error, which is the system's own message.
-fn root(error: &dyn std::error::Error) -> String {
+pub(crate) fn root(error: &dyn std::error::Error) -> String {
     let mut innermost = error;
     while let Some(source) = innermost.source() {
         innermost = source;

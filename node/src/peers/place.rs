@@ -70,7 +70,7 @@ impl Place {
     }
 
     /// Waits until this node may dial its peers.
-    pub(super) async fn allows_dialling(&self) {
+    pub async fn allows_dialling(&self) {
         let mut findings = self.finding.subscribe();
         // The sender is a field of `self`, so the wait cannot fail.
         let _ = findings.wait_for(|finding| matches!(finding, Finding::Unconfirmed | Finding::Home)).await;

@@ -226,6 +226,12 @@ impl AuthContext {
         self.0.as_mut().map_or(Ok(()), |checked| checked.demand("Watch", Right::Read, Some(&key.bucket_name())))
     }
 
+    /// Judges the use of the Redis channels that belong to `bucket`, by the rules of this moment.
+    pub fn permit_channels(&mut self, right: Right, bucket: &str) -> Result<(), v1::Error> {
+        self.renew("Redis")?;
+        self.0.as_mut().map_or(Ok(()), |checked| checked.demand("Redis", right, Some(bucket.as_bytes())))
+    }
+
     /// Judges a caller that speaks for another region. Without a token, one gets here only in the mode Optional.
     pub fn permit_region(&mut self, region: &str) -> Result<(), v1::Error> {
         self.renew("Exchange")?;

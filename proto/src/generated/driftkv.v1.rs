@@ -5674,6 +5674,103 @@ pub struct ScriptReply {
     #[prost(bytes = "bytes", optional, tag = "1")]
     pub text: ::core::option::Option<::prost::bytes::Bytes>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BroadcastFrame {
+    /// only in the first frame
+    #[prost(message, optional, tag = "1")]
+    pub handshake: ::core::option::Option<Handshake>,
+    #[prost(uint64, tag = "2")]
+    pub id: u64,
+    /// by the sender's own clock
+    #[prost(uint64, tag = "3")]
+    pub queued_ms: u64,
+    #[prost(oneof = "broadcast_frame::Request", tags = "4, 5, 6")]
+    pub request: ::core::option::Option<broadcast_frame::Request>,
+}
+/// Nested message and enum types in `BroadcastFrame`.
+pub mod broadcast_frame {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Request {
+        #[prost(message, tag = "4")]
+        Publication(super::Publication),
+        #[prost(message, tag = "5")]
+        LastNumbers(super::LastNumbers),
+        #[prost(message, tag = "6")]
+        Census(super::Census),
+    }
+}
+/// Each frame gets one, unless its messages have old numbers.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BroadcastAnswer {
+    /// only in the first answer
+    #[prost(message, optional, tag = "1")]
+    pub handshake: ::core::option::Option<Handshake>,
+    /// this and queued_ms are those of the frame
+    #[prost(uint64, tag = "2")]
+    pub id: u64,
+    #[prost(uint64, tag = "3")]
+    pub queued_ms: u64,
+    /// the subscriptions for each message of a Publication, or each name of a Census
+    #[prost(uint64, repeated, tag = "4")]
+    pub counts: ::prost::alloc::vec::Vec<u64>,
+    /// those that fit the pattern of a Census
+    #[prost(bytes = "bytes", repeated, tag = "5")]
+    pub names: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// there are too many of them
+    #[prost(bool, tag = "6")]
+    pub is_beyond_limit: bool,
+}
+/// Messages with consecutive numbers. Each process counts from 1 for each bucket.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Publication {
+    /// that of the Redis database
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub first_number: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub messages: ::prost::alloc::vec::Vec<ChannelMessage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChannelMessage {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub channel: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub payload: ::prost::bytes::Bytes,
+    /// it comes from SPUBLISH
+    #[prost(bool, tag = "3")]
+    pub is_sharded: bool,
+}
+/// Begins a stream and is repeated each second, so that the loss of a last message shows.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LastNumbers {
+    #[prost(message, repeated, tag = "1")]
+    pub buckets: ::prost::alloc::vec::Vec<LastNumber>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LastNumber {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    /// how long ago that message was published
+    #[prost(uint64, tag = "3")]
+    pub age_ms: u64,
+}
+/// Asks for the subscriptions at a node, for the command PUBSUB.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Census {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    #[prost(enumeration = "SubscriptionKind", tag = "2")]
+    pub kind: i32,
+    /// set: list the names that fit
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub pattern: ::core::option::Option<::prost::bytes::Bytes>,
+    /// otherwise: count the subscribers of each
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub names: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
 /// The first frame in either direction of a stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Handshake {
@@ -6437,6 +6534,35 @@ pub struct ReapFree {
     #[prost(bool, repeated, tag = "1")]
     pub granted: ::prost::alloc::vec::Vec<bool>,
 }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SubscriptionKind {
+    Channel = 0,
+    Pattern = 1,
+    Shard = 2,
+}
+impl SubscriptionKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Channel => "SUBSCRIPTION_KIND_CHANNEL",
+            Self::Pattern => "SUBSCRIPTION_KIND_PATTERN",
+            Self::Shard => "SUBSCRIPTION_KIND_SHARD",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SUBSCRIPTION_KIND_CHANNEL" => Some(Self::Channel),
+            "SUBSCRIPTION_KIND_PATTERN" => Some(Self::Pattern),
+            "SUBSCRIPTION_KIND_SHARD" => Some(Self::Shard),
+            _ => None,
+        }
+    }
+}
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
 pub mod peer_client {
@@ -6598,6 +6724,30 @@ pub mod peer_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Peer", "Script"));
             self.inner.unary(req, path, codec).await
         }
+        /// The messages of Redis pub/sub, and questions about subscriptions. The answers return on the same stream.
+        pub async fn broadcast(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::BroadcastFrame>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::BroadcastAnswer>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/driftkv.v1.Peer/Broadcast",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Peer", "Broadcast"));
+            self.inner.streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -6641,6 +6791,17 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::ScriptRequest>,
         ) -> std::result::Result<tonic::Response<super::ScriptReply>, tonic::Status>;
+        /// Server streaming response type for the Broadcast method.
+        type BroadcastStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::BroadcastAnswer, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// The messages of Redis pub/sub, and questions about subscriptions. The answers return on the same stream.
+        async fn broadcast(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::BroadcastFrame>>,
+        ) -> std::result::Result<tonic::Response<Self::BroadcastStream>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct PeerServer<T> {
@@ -6845,6 +7006,52 @@ pub mod peer_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Peer/Broadcast" => {
+                    #[allow(non_camel_case_types)]
+                    struct BroadcastSvc<T: Peer>(pub Arc<T>);
+                    impl<T: Peer> tonic::server::StreamingService<super::BroadcastFrame>
+                    for BroadcastSvc<T> {
+                        type Response = super::BroadcastAnswer;
+                        type ResponseStream = T::BroadcastStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::BroadcastFrame>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::broadcast(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BroadcastSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -17,7 +17,7 @@ class Reply(NamedTuple):
     """A map has its keys and values in turn."""
 
     def __str__(self) -> str:
-        if self.mark in ["*", "%", "~"]:
+        if self.mark in ["*", "%", "~", ">"]:
             return f"{self.mark}[{', '.join(map(str, self.items))}]"
         return self.mark + (show(self.text) if self.text or self.mark == "$" else "")
 
@@ -70,7 +70,7 @@ class Connection:
             body = self.input.read(int(text) + 2)
             assert body.endswith(b"\r\n"), body
             return Reply(mark, body[:-2])
-        if mark in "*%~":
+        if mark in "*%~>":
             count = int(text) * (2 if mark == "%" else 1)
             return Reply(mark, items=tuple(self.receive() for _ in range(count)))
         return Reply(mark, text)

@@ -31,8 +31,7 @@ def test_each_missing_command_is_counted_by_name_and_only_probes_keep_err(
     pair: Pair, tmp_path: Path
 ) -> None:
     theirs, ours = ({it.text.decode() for it in end.call("COMMAND", "LIST").items} for end in pair)
-    # RESET ends the connection.
-    missing = [name.upper() for name in theirs - ours - {"reset"} if "|" not in name]
+    missing = [name.upper() for name in theirs - ours if "|" not in name]
     words = {name: pair[1].call(name).text.split()[0] for name in missing}
     status = json.loads(run(["driftkv", "status", "--output=json"], tmp_path))
     codes = {"probe": b"ERR", "unsupported": b"UNSUPPORTED"}

@@ -13,6 +13,7 @@ from comparison import DATABASES, agree, compare
 from harness import ROOT
 from resp import Reply, command
 from stores import ALL_ALLOWANCES, nodes, valkey
+from test_pubsub import COMMANDS as PUBSUB_COMMANDS
 
 COUNT_DEFAULT = 300
 FIRST = int(os.environ.get("REDIS_SEED", "0"))
@@ -51,7 +52,7 @@ def test_random_sequences_get_the_replies_of_valkey(
     if len(SEEDS) >= COUNT_DEFAULT:
         assert outcome.limits.total() < len(SEEDS) / 8
         unserved = set() if has_leader else {b"WATCH"}
-        assert documented_commands() - set(outcome.served) == unserved
+        assert documented_commands() - PUBSUB_COMMANDS - set(outcome.served) == unserved
 
 
 @pytest.mark.parametrize("names", [("INCRBY", "DECRBY"), ("TTL", "PTTL"), ("HKEYS", "HVALS")])

@@ -196,6 +196,7 @@ impl Batch {
                 }
             }
         }
+        store.publish_messages().await;
         let mut reserved = Vec::new();
         let mut keep = |(replies, held): (Vec<Frame>, ReplyReservation)| {
             reserved.push(held);

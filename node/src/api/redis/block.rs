@@ -10,6 +10,7 @@ use driftkv_core::config::Mode;
 use driftkv_core::redis::{Allowance, Call, Combine, Frame};
 
 use super::batch::Batch;
+use super::pubsub::runs_after_writes;
 use super::server_commands::ServerCommand;
 use super::session::Session;
 
@@ -93,7 +94,7 @@ impl Session {
     }
 
     /// `EXEC`. The commands without a key run first, and a block that fails takes back the one change that they make
-    /// to a connection.
+    /// to a connection. Those of pub/sub run last, and only if the block has not failed.
     pub(super) async fn execute_block(&mut self, has_arguments: bool) -> Result<Frame, Frame> {
         if has_arguments {
             (self.block, self.watch) = Default::default();
@@ -116,7 +117,13 @@ impl Session {
         if let Some((_, Frame::Error(error))) = watch.refusal {
             return Err(abort(&format!("its WATCH has failed: {}", reason(&error))));
         }
+        let mut waiting = Vec::new();
         for words in block.commands {
+            if runs_after_writes(&words) {
+                waiting.push((calls.len(), words));
+                calls.push(Call::fixed(Frame::Nil));
+                continue;
+            }
             let call = self.resolve(words).await.unwrap_or_else(Call::fixed);
             bytes += call.steps.iter().map(|(_, step)| step.size()).sum::<usize>();
             bytes += if let Combine::Fixed(reply) = &call.combine { reply.size() } else { 0 };
@@ -144,7 +151,10 @@ impl Session {
                 return Err(abort(&reason(&why)));
             }
         }
-        Ok(batch.run_block(self.store().ok()).await)
+        Ok(match batch.run_block(self.store().ok()).await {
+            Frame::Array(replies) if !waiting.is_empty() => self.finish_block(replies, waiting).await,
+            reply => reply,
+        })
     }
 
     pub(super) async fn watch(&mut self, keys: &[Bytes]) -> Result<Frame, Frame> {

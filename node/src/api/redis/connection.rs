@@ -1,6 +1,7 @@
 //! Serves one connection: reads what has arrived, runs it in batches, and writes the replies in their order.
 //!
-//! Nothing is read while a batch runs, so overload slows a client down.
+//! Nothing is read while a batch runs, so overload slows a client down. The messages for a subscriber are written
+//! between two commands, and one that has missed a message is closed as by a stop.
 //! Invariant: a connection that is closed by a stop has answered every command that it has begun.
 
 use std::io;
@@ -8,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use driftkv_core::redis::Frame;
+use driftkv_core::redis::{Call, Frame};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::watch;
 use tonic::transport::server::Connected;
@@ -17,6 +18,7 @@ use super::batch::Batch;
 use super::block::Block;
 use super::keyspace::SPRING_ADVICE;
 use super::parser::{Parser, ProtocolError};
+use super::pubsub::{Pipeline, is_unsubscription};
 use super::session::Session;
 use super::{RedisApi, is_set, writer};
 use crate::connections::Connection;
@@ -45,6 +47,8 @@ struct Served {
     client: Client,
     session: Session,
     batch: Batch,
+    /// It is empty unless the batch is.
+    pipeline: Pipeline,
     input: BytesMut,
     output: Vec<u8>,
     /// The memory for the input that has arrived while replies could not leave.
@@ -56,10 +60,11 @@ struct Served {
 pub(super) async fn serve(api: Arc<RedisApi>, stream: Connection, stop: watch::Receiver<bool>) {
     let (info, (reader, writer)) = (stream.connect_info(), tokio::io::split(stream));
     let (client, session) = (info.client.clone(), Session::new(api, info));
-    let (batch, input, output, backlog, is_overrun) = Default::default();
-    let mut served = Served { reader, writer, client, session, batch, input, output, backlog, is_overrun };
+    let (batch, pipeline, input, output, backlog, is_overrun) = Default::default();
+    let mut served = Served { reader, writer, client, session, batch, pipeline, input, output, backlog, is_overrun };
     served.session.api.statistics.connections.inc();
     let ended = served.run(stop).await;
+    served.session.subscriber.clear();
     served.session.api.statistics.connections.dec();
     if ended.is_ok() {
         drop(tokio::time::timeout(LINGER, served.close()).await);
@@ -69,10 +74,10 @@ pub(super) async fn serve(api: Arc<RedisApi>, stream: Connection, stop: watch::R
 impl Served {
     async fn run(&mut self, stop: watch::Receiver<bool>) -> io::Result<()> {
         let (mut parser, mut unread, mut held) = (Parser::default(), None, 0);
-        let (mut stop_at_once, mut stop_for_grace) = (stop.clone(), stop.clone());
-        let mut stopped = std::pin::pin!(is_set(&mut stop_at_once));
+        let ends = [stop, self.session.subscriber.closing()];
+        let mut stopped = std::pin::pin!(any_is_set(ends.clone()));
         let mut overdue = std::pin::pin!(async {
-            is_set(&mut stop_for_grace).await;
+            any_is_set(ends.clone()).await;
             tokio::time::sleep(TRANSACTION_GRACE).await;
         });
         loop {
@@ -83,12 +88,17 @@ impl Served {
             let is_in_transaction = self.session.is_in_transaction();
             let received = tokio::select! {
                 biased;
-                () = &mut stopped, if !is_in_transaction => return Ok(()),
+                () = &mut stopped, if !is_in_transaction => return self.deliver().await.and(self.flush().await),
                 () = &mut overdue, if is_in_transaction => return Ok(()),
-                count = self.reader.read_buf(&mut self.input) => count?,
+                count = self.reader.read_buf(&mut self.input) => match count? {
+                    0 => return Ok(()),
+                    count => count,
+                },
+                () = self.session.await_messages() => 0,
             };
             self.session.api.statistics.input_bytes.inc_by(received as u64);
-            if received == 0 || !self.answer_all(&mut parser, &stop).await? {
+            self.deliver().await?;
+            if self.session.has_quit || !self.answer_all(&mut parser, &ends).await? {
                 return Ok(());
             }
             self.backlog.clear();
@@ -101,14 +111,16 @@ impl Served {
     }
 
     /// Answers all whole requests unless a stop comes between, and returns whether the connection stays.
-    async fn answer_all(&mut self, parser: &mut Parser, stop: &watch::Receiver<bool>) -> io::Result<bool> {
+    async fn answer_all(&mut self, parser: &mut Parser, ends: &[watch::Receiver<bool>]) -> io::Result<bool> {
         let (began, was_in_transaction) = (Instant::now(), self.session.is_in_transaction());
         let why = loop {
             match parser.next(&mut self.input, self.session.limits()) {
                 _ if self.is_overrun => break OVERRUN.to_owned(),
                 Ok(Some(words)) if is_from_browser(&words) => return Err(io::ErrorKind::InvalidData.into()),
                 Ok(Some(words)) => self.take(words).await?,
-                Ok(None) if self.batch.is_empty() && self.output.is_empty() => return Ok(true),
+                Ok(None) if self.batch.is_empty() && self.pipeline.is_empty() && self.output.is_empty() => {
+                    return Ok(true);
+                }
                 // More requests may arrive while the replies leave.
                 Ok(None) => {
                     self.run_batch().await?;
@@ -130,7 +142,7 @@ impl Served {
                 Err(error) => break error.to_string(),
             }
             // Each read of a busy client may end inside a transaction, so a stop lets only one of them span two reads.
-            let is_stopping = *stop.borrow();
+            let is_stopping = ends.iter().any(|end| *end.borrow());
             let is_stopped = is_stopping
                 && !self.session.is_in_transaction()
                 && (was_in_transaction || began.elapsed() > PIPELINE_GRACE);
@@ -150,9 +162,20 @@ impl Served {
 
     async fn take(&mut self, words: Vec<Bytes>) -> io::Result<()> {
         self.session.api.statistics.commands.inc();
-        match self.session.plan(words) {
+        let planned = match self.session.plan_message(&words) {
+            Some(Ok(message)) => {
+                if !self.batch.is_empty() || self.pipeline.is_full() {
+                    self.run_batch().await?;
+                }
+                self.pipeline.add(message);
+                return Ok(());
+            }
+            Some(Err(refusal)) => Ok(Call::fixed(refusal)),
+            None => self.session.plan(words),
+        };
+        match planned {
             Ok(call) => {
-                if !self.batch.takes(&call, self.session.overlaps_keys()) {
+                if !self.pipeline.is_empty() || !self.batch.takes(&call, self.session.overlaps_keys()) {
                     self.run_batch().await?;
                 }
                 self.batch.add(call);
@@ -160,21 +183,41 @@ impl Served {
             }
             Err(words) => {
                 self.run_batch().await?;
-                let reply = self.session.answer(words).await;
-                self.reply(reply).await
+                self.answer(words).await
             }
         }
     }
 
-    async fn run_batch(&mut self) -> io::Result<()> {
-        if self.batch.is_empty() {
-            return Ok(());
+    async fn answer(&mut self, words: Vec<Bytes>) -> io::Result<()> {
+        let ends_messages = is_unsubscription(&words);
+        let reply = self.session.answer(words).await;
+        if ends_messages {
+            self.deliver().await?;
         }
-        let (replies, _reserved) = self.batch.run(self.session.store().ok()).await;
+        for reply in std::iter::once(reply).chain(std::mem::take(&mut self.session.further_replies)) {
+            self.reply(reply).await?;
+        }
+        self.deliver().await
+    }
+
+    /// Writes the messages that wait. Those that arrive meanwhile are left, so a flood cannot keep commands unread.
+    async fn deliver(&mut self) -> io::Result<()> {
+        for message in self.session.take_messages() {
+            self.reply(message.into()).await?;
+        }
+        Ok(())
+    }
+
+    async fn run_batch(&mut self) -> io::Result<()> {
+        let (replies, _reserved) = match (self.batch.is_empty(), self.pipeline.is_empty()) {
+            (true, true) => return Ok(()),
+            (true, false) => (self.pipeline.run(&self.session).await, Vec::new()),
+            (false, _) => self.batch.run(self.session.store().ok()).await,
+        };
         for reply in replies {
             self.reply(reply).await?;
         }
-        Ok(())
+        self.deliver().await
     }
 
     async fn reply(&mut self, mut reply: Frame) -> io::Result<()> {
@@ -221,6 +264,13 @@ impl Served {
     async fn close(&mut self) -> io::Result<()> {
         self.writer.shutdown().await?;
         tokio::io::copy(&mut self.reader, &mut tokio::io::sink()).await.map(drop)
+    }
+}
+
+async fn any_is_set([mut first, mut second]: [watch::Receiver<bool>; 2]) {
+    tokio::select! {
+        () = is_set(&mut first) => {}
+        () = is_set(&mut second) => {}
     }
 }
 

@@ -92,7 +92,11 @@ impl Session {
                 api.port,
                 api.began.elapsed().as_secs()
             ),
-            "Clients" => format!("connected_clients:{} blocked_clients:0", counted.connections.get()),
+            "Clients" => format!(
+                "connected_clients:{} blocked_clients:0 pubsub_clients:{}",
+                counted.connections.get(),
+                api.kv.handle.metrics().pubsub().subscribers.get()
+            ),
             "Memory" => {
                 let bytes = cache.map_or_else(|| api.kv.handle.monitor().stats().live_bytes, |cache| cache.bytes);
                 let ((most, policy), more) = (memory_limit(cache), cache.map(cache_fields).unwrap_or_default());
@@ -104,14 +108,15 @@ impl Session {
             "Persistence" => "loading:0 aof_enabled:1 rdb_bgsave_in_progress:0 aof_rewrite_in_progress:0".to_owned(),
             "Stats" => format!(
                 "total_connections_received:{} total_commands_processed:{} total_net_input_bytes:{} \
-                 total_net_output_bytes:{} keyspace_hits:{} keyspace_misses:{} evicted_keys:{}",
+                 total_net_output_bytes:{} keyspace_hits:{} keyspace_misses:{} evicted_keys:{} {}",
                 api.last_client_id.load(Ordering::Relaxed),
                 counted.commands.get(),
                 counted.input_bytes.get(),
                 counted.output_bytes.get(),
                 counted.hits.get(),
                 counted.misses.get(),
-                cache.map_or(0, |cache| cache.evicted)
+                cache.map_or(0, |cache| cache.evicted),
+                self.pubsub_fields()
             ),
             "Replication" => "role:master connected_slaves:0".to_owned(),
             "Cluster" => "cluster_enabled:0".to_owned(),

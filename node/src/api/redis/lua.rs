@@ -105,7 +105,14 @@ fn run(
     let arguments = strings(lua, script.arguments.iter(), budget)?;
     let (is_done, result, has_met_limit) = lua.scope(|scope| {
         let call = scope.create_function_mut(|lua, (words, count): (Table, usize)| {
-            to_lua(lua, words_of(&words, count)?.map_or_else(|error| error, &mut *call), budget)
+            let words = words_of(&words, count)?;
+            if let Ok([name, channel, payload]) = words.as_deref()
+                && name.eq_ignore_ascii_case(b"PUBLISH")
+            {
+                // The listener could refuse the message only after the write.
+                super::pubsub::check_message(channel, payload).map_err(mlua::Error::runtime)?;
+            }
+            to_lua(lua, words.map_or_else(|error| error, &mut *call), budget)
         })?;
         let sha1hex = lua.create_function(|_, text: LuaString| Ok(hex(sha1(&text.as_bytes()))))?;
         let open = scope.create_function(|lua, name: String| library::open(lua, &name, budget))?;
@@ -120,7 +127,9 @@ fn run(
     match result {
         Value::String(text) if !is_done && text == NO_MEMORY => Err(mlua::Error::runtime(NO_MEMORY)),
         Value::String(text) if has_met_limit => Err(mlua::Error::runtime(text.to_string_lossy())),
-        Value::Error(error) if message(&error).contains(NO_MEMORY) => Err(*error),
+        Value::Error(error) if [NO_MEMORY, "limit of driftkv"].iter().any(|it| message(&error).contains(it)) => {
+            Err(*error)
+        }
         Value::Error(error) => Ok(Frame::error(message(&error))),
         Value::Table(_) | Value::String(_) | Value::Integer(_) if !is_done => {
             Ok(match from_lua(result, 0, &mut left)? {

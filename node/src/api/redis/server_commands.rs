@@ -48,6 +48,16 @@ pub static SERVER_COMMANDS: &[ServerCommand] = &[
     command("RENAME", 3, Some(Allowance::ManyKeys), "writes the target, and then deletes the source"),
     command("FLUSHDB", -1, Some(Allowance::ManyKeys), "lists and deletes"),
     command("FLUSHALL", -1, Some(Allowance::ManyKeys), "all databases must allow it"),
+    command("PUBLISH", 3, None, "reaches only the selected database, and no other region"),
+    command("SUBSCRIBE", -2, None, "to channels of the selected database"),
+    command("PSUBSCRIBE", -2, None, "to channels of the selected database"),
+    command("UNSUBSCRIBE", -1, None, ""),
+    command("PUNSUBSCRIBE", -1, None, ""),
+    command("SPUBLISH", 3, None, "goes to all nodes, like PUBLISH"),
+    command("SSUBSCRIBE", -2, None, "to shard channels of the selected database"),
+    command("SUNSUBSCRIBE", -1, None, ""),
+    command("PUBSUB", -2, None, "CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS and SHARDNUMSUB, for all nodes"),
+    command("RESET", 1, None, ""),
     command("PING", -1, None, ""),
     command("ECHO", 2, None, ""),
     command("HELLO", -1, None, ""),
@@ -66,7 +76,7 @@ pub static SERVER_COMMANDS: &[ServerCommand] = &[
 ];
 
 /// The subcommands, each with its arity.
-const SUBCOMMANDS: [(&str, &str, i32); 14] = [
+const SUBCOMMANDS: [(&str, &str, i32); 19] = [
     ("CLIENT", "ID", 2),
     ("CLIENT", "GETNAME", 2),
     ("CLIENT", "SETNAME", 3),
@@ -78,6 +88,11 @@ const SUBCOMMANDS: [(&str, &str, i32); 14] = [
     ("CONFIG", "GET", -3),
     ("FUNCTION", "FLUSH", -2),
     ("MEMORY", "USAGE", -3),
+    ("PUBSUB", "CHANNELS", -2),
+    ("PUBSUB", "NUMPAT", 2),
+    ("PUBSUB", "NUMSUB", -2),
+    ("PUBSUB", "SHARDCHANNELS", -2),
+    ("PUBSUB", "SHARDNUMSUB", -2),
     ("SCRIPT", "LOAD", 3),
     ("SCRIPT", "EXISTS", -3),
     ("SCRIPT", "FLUSH", -2),
@@ -119,11 +134,11 @@ impl ServerCommand {
 
     /// Whether it runs at once, also inside a block.
     pub(super) fn ends_queueing(&self) -> bool {
-        matches!(self.name, "EXEC" | "DISCARD" | "QUIT")
+        matches!(self.name, "EXEC" | "DISCARD" | "RESET" | "QUIT")
     }
 
-    /// Whether a block may have it. It then runs before the commands for keys, so it must not depend on them, or
-    /// they on it.
+    /// Whether a block may have it. It then runs before or after the commands for keys, so it must not depend on
+    /// them, or they on it.
     pub fn is_allowed_in_block(&self) -> bool {
         !matches!(
             self.name,
@@ -146,6 +161,9 @@ impl Session {
     /// `words` follow the name, and their number fits its arity.
     pub(super) async fn run_server_command(&mut self, name: &str, words: &[Bytes]) -> Result<Frame, Frame> {
         match (name, words) {
+            ("PING", [] | [_]) if self.only_listens() => {
+                Ok(Frame::Array(vec![text("pong"), Frame::Bulk(words.first().cloned().unwrap_or_default())]))
+            }
             ("PING", []) => Ok(Frame::Status("PONG".into())),
             ("PING" | "ECHO", [word]) => Ok(Frame::Bulk(word.clone())),
             ("HELLO", _) => self.hello(words),
@@ -155,6 +173,10 @@ impl Session {
             ("QUIT", _) => {
                 self.has_quit = true;
                 Ok(Frame::OK)
+            }
+            ("RESET", _) => Ok(self.reset()),
+            _ if name.ends_with("SUBSCRIBE") || matches!(name, "PUBLISH" | "SPUBLISH" | "PUBSUB") => {
+                self.run_pubsub(name, words).await
             }
             ("TIME", _) => {
                 let now_ms = unix_ms();

@@ -1,7 +1,7 @@
 //! What a connection has chosen and may do, and where each of its commands goes.
 //!
-//! Invariants: before a caller of a secured node has shown a token, only `AUTH`, `HELLO` and `QUIT` are answered, and
-//! requests must be small. A command that its database does not allow has no effect, and is counted.
+//! Invariants: before a caller of a secured node has shown a token, only `AUTH`, `HELLO`, `RESET` and `QUIT` are
+//! answered, and requests must be small. A command that its database does not allow has no effect, and is counted.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,6 +11,7 @@ use driftkv_core::redis::{Allowance, Call, Combine, Command, Database, Frame, Sc
 
 use super::block::{Block, Watch};
 use super::parser::Limits;
+use super::pubsub::Subscriber;
 use super::server_commands::ServerCommand;
 use super::store::{CALL, Store};
 use super::writer::Protocol;
@@ -27,7 +28,7 @@ pub(super) struct Session {
     pub(super) api: Arc<RedisApi>,
     info: ConnectInfo,
     /// `None` until the caller of a secured node is let in.
-    pass: Option<AuthContext>,
+    pub(super) pass: Option<AuthContext>,
     pub(super) id: u64,
     pub(super) name: Option<Bytes>,
     pub(super) protocol: Protocol,
@@ -35,6 +36,9 @@ pub(super) struct Session {
     pub(super) database: u32,
     pub(super) block: Option<Block>,
     pub(super) watch: Watch,
+    pub(super) subscriber: Subscriber,
+    /// What follows the reply to the last command. One that subscribes has a reply for each of its names.
+    pub(super) further_replies: Vec<Frame>,
     pub(super) has_quit: bool,
     /// Whether the open block has refused a change of the connection. The client may believe in that change, so the
     /// connection ends with the block, and the client sets up a new one as it believes.
@@ -45,6 +49,7 @@ impl Session {
     pub(super) fn new(api: Arc<RedisApi>, info: ConnectInfo) -> Session {
         let (id, pass) = (api.last_client_id.fetch_add(1, Ordering::Relaxed) + 1, api.identity.security.is_none());
         let (pass, protocol, watch) = (pass.then(AuthContext::default), Protocol::Resp2, Watch::default());
+        let subscriber = Subscriber::new(&api.pubsub, id, info.client.clone());
         Session {
             api,
             info,
@@ -55,9 +60,20 @@ impl Session {
             database: 0,
             block: None,
             watch,
+            subscriber,
+            further_replies: Vec::new(),
             has_quit: false,
             ends_with_block: false,
         }
+    }
+
+    /// `RESET`. The connection is like a new one afterwards, but keeps its id.
+    pub(super) fn reset(&mut self) -> Frame {
+        self.subscriber.clear();
+        self.pass = self.api.identity.security.is_none().then(AuthContext::default);
+        (self.name, self.database, self.block, self.watch, self.ends_with_block) = Default::default();
+        self.protocol = Protocol::Resp2;
+        Frame::Status("RESET".into())
     }
 
     /// Whether the caller has yet to show the token that this node requires.
@@ -85,7 +101,7 @@ impl Session {
 
     /// The command as steps that can join a batch. Errors: its words, if it needs [`Session::answer`].
     pub(super) fn plan(&mut self, words: Vec<Bytes>) -> Result<Call, Vec<Bytes>> {
-        let is_plain = self.block.is_none() && self.pass.is_some();
+        let is_plain = self.block.is_none() && self.pass.is_some() && !self.only_listens();
         let Some((name, rest)) = words.split_first().filter(|_| is_plain) else { return Err(words) };
         let call = if let Some(command) = Command::find(name) {
             self.admit().and_then(|()| self.call(command, words))
@@ -104,7 +120,7 @@ impl Session {
         let reply = match (checked, &mut self.block) {
             (Err(error), block) => {
                 block.iter_mut().for_each(Block::spoil);
-                self.has_quit |= turns_replies_off(&words) || is_one_of(&words, &["RESET"]);
+                self.has_quit |= turns_replies_off(&words);
                 Err(error)
             }
             (Ok(command), Some(block)) if command.is_none_or(|command| !command.ends_queueing()) => {
@@ -125,6 +141,7 @@ impl Session {
         let (name, rest) = words.split_first().ok_or_else(Frame::syntax_error)?;
         if let Some(command) = Command::find(name) {
             self.admit()?;
+            self.check_listening(command.name)?;
             return self.call(command, words.to_vec()).map(|_| None);
         }
         let command = ServerCommand::find(name).ok_or_else(|| unknown_command(name))?;
@@ -132,9 +149,11 @@ impl Session {
         if command.name != "EXEC" {
             command.check(rest)?;
         }
-        if !matches!(command.name, "AUTH" | "HELLO" | "QUIT") {
+        if !matches!(command.name, "AUTH" | "HELLO" | "RESET" | "QUIT") {
             self.admit()?;
         }
+        self.check_listening(command.name)?;
+        self.check_pubsub(command.name, rest)?;
         command.needs.map_or(Ok(()), |allowance| self.require(allowance, command.name))?;
         if command.name.starts_with("EVAL") && key_count(rest).is_ok() {
             self.key_of_script(rest)?;
@@ -260,6 +279,7 @@ impl Session {
             client: &self.info.client,
             has_timed_out: false.into(),
             reply_bytes: 0.into(),
+            messages: Default::default(),
         })
     }
 
@@ -314,7 +334,7 @@ impl Session {
     }
 }
 
-fn is_one_of(words: &[Bytes], names: &[&str]) -> bool {
+pub(super) fn is_one_of(words: &[Bytes], names: &[&str]) -> bool {
     words.first().is_some_and(|word| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes())))
 }
 

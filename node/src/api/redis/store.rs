@@ -5,6 +5,7 @@
 //! Invariant: a write whose outcome is unknown is not repeated, and its error says so.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use driftkv_proto::v1;
 use driftkv_wire::traceparent::Caller;
 use tokio::time::Instant;
 
-use super::{BATCH_GRACE, RedisApi};
+use super::{BATCH_GRACE, RedisApi, pubsub};
 use crate::api::entry::{Rejection, Submission};
 use crate::fairness::{Client, ReplyReservation};
 use crate::metrics::Operation;
@@ -42,6 +43,8 @@ pub(super) struct Store<'a> {
     pub(super) has_timed_out: AtomicBool,
     /// The size of the replies so far.
     pub(super) reply_bytes: AtomicUsize,
+    /// What the scripts of acknowledged writes have published.
+    pub(super) messages: Mutex<Vec<v1::ChannelMessage>>,
 }
 
 /// Why a transaction has no replies.
@@ -64,8 +67,12 @@ impl Store<'_> {
             return Err(Fault::too_many_steps());
         }
         if transaction.is_write() {
-            let replies = self.write(key, transaction).await?;
+            let mut replies = self.write(key, transaction).await?;
             let bytes = replies.iter().map(Frame::size).sum();
+            if replies.len() > transaction.steps.len() {
+                let messages = replies.drain(transaction.steps.len()..).filter_map(pubsub::script_message);
+                self.messages.lock().unwrap_or_else(PoisonError::into_inner).extend(messages);
+            }
             self.count_replies(bytes).map_err(Fault::with_unknown_outcome)?;
             return Ok((replies, self.client.hold(bytes)));
         }
@@ -79,6 +86,14 @@ impl Store<'_> {
         self.count_replies(bytes)?;
         let reserve = |_| std::future::ready(self.client.reserve(bytes).map_err(|why| Failure::OverShare(why).into()));
         Ok((replies, self.repeat(reserve).await?))
+    }
+
+    /// Publishes the messages of the scripts that have run.
+    pub(super) async fn publish_messages(self) {
+        let messages = self.messages.into_inner().unwrap_or_else(PoisonError::into_inner);
+        if !messages.is_empty() {
+            Box::pin(self.api.pubsub.publish(&self.database.bucket, messages)).await;
+        }
     }
 
     /// Runs one of several transactions, unless a stop is about to cut the connection. Some clients would repeat

@@ -8,7 +8,7 @@ const HEAD: &str = "\
 
 # Redis commands
 
-These are all commands of the [Redis API](../redis.md). Any other gets an error, and only `CLIENT REPLY` and `RESET` end their connection.
+These are all commands of the [Redis API](../redis.md). Any other gets an error, and only `CLIENT REPLY` ends its connection.
 A cluster with a leader needs neither Counters nor Conditions.
 
 | Command | Needs | Note |

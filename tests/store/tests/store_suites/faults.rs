@@ -65,7 +65,7 @@ async fn begin(cluster: &Cluster, id: &str, faults: &str) {
 }
 
 /// Ends all faults at all running nodes.
-async fn heal(cluster: &Cluster) {
+pub async fn heal(cluster: &Cluster) {
     for node in cluster.nodes.iter().filter(|node| node.is_running()) {
         admin(&node.admin.to_string()).unwrap().clear_faults(ClearFaultsRequest::default()).await.unwrap();
     }

@@ -3,6 +3,7 @@
 
 mod order;
 mod protocol;
+pub mod pubsub;
 mod races;
 mod refusals;
 mod rename;

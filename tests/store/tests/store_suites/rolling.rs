@@ -6,6 +6,7 @@
 
 mod counters;
 mod levels;
+mod pubsub;
 mod regions;
 
 use std::path::{Path, PathBuf};

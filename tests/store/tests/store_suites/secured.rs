@@ -6,6 +6,7 @@ mod changes;
 mod flood;
 mod folders;
 mod matrix;
+mod pubsub;
 mod quotas;
 pub mod redis;
 mod retries;

@@ -66,9 +66,8 @@ async fn a_connection_ends_before_it_can_go_on_without_a_refused_change() {
         assert!(connection.receive().await.is_err(), "{change}");
     }
     let mut connection = connect(&cluster, 0).await;
-    expect(&mut connection, &[("SELECT 1", "OK"), ("RESET", "ERR unknown command*")]).await;
-    assert!(connection.receive().await.is_err());
-    expect(&mut connect(&cluster, 0).await, &[("GET k", "v")]).await;
+    expect(&mut connection, &[("SELECT 1", "OK"), ("MULTI", "OK"), ("SELECT 1", "ERR*"), ("RESET", "RESET")]).await;
+    expect(&mut connection, &[("GET k", "v")]).await;
 }
 
 #[tokio::test]

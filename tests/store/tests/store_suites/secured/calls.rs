@@ -53,6 +53,7 @@ pub fn rows(bootstrap: v1::BootstrapRequest, token: String) -> Vec<Row> {
     let list = MessageRequest::ListServices(String::new());
     let reflect = ServerReflectionRequest { message_request: Some(list), ..Default::default() };
     let probe = v1::PeerFrame { handshake: Some(v1::Handshake::default()), ..Default::default() };
+    let hello = v1::BroadcastFrame { handshake: Some(v1::Handshake::default()), ..Default::default() };
     let garbled = v1::RegionFrame { data: Bytes::from_static(&[0xff]), has_more: false };
     let mut rows = vec![
         row("grpc.health.v1.Health/Check", "", Needs::Nothing, check.clone()),
@@ -62,6 +63,7 @@ pub fn rows(bootstrap: v1::BootstrapRequest, token: String) -> Vec<Row> {
         Row { served: Code::InvalidArgument, ..row("driftkv.v1.Regions/Exchange", "", Needs::Region, garbled) },
         row("driftkv.v1.Peer/Foreground", "", Needs::Membership, probe.clone()),
         row("driftkv.v1.Peer/Background", "", Needs::Membership, probe),
+        row("driftkv.v1.Peer/Broadcast", "", Needs::Membership, hello),
         row("driftkv.v1.Peer/Script", "", Needs::Membership, v1::ScriptRequest { sha1: vec![0; 20].into() }),
     ];
     rows.extend(kv_rows(token));
