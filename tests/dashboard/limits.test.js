@@ -23,13 +23,13 @@ test("a cache shows its size against its target", async ({ cluster, tab, board }
 // Order: this comes last, because the cluster no longer counts as well afterwards.
 test("refusals and large keys show as in the status", async ({ cluster, tab, board }) => {
   const socket = createConnection(cluster.basePort + 5, "127.0.0.1");
-  socket.write("SADD <b>tags 1 2 3 4\nPING\nSADD <b>tags 5\nINCR visits\nLPUSH jobs 1\nQUIT\n");
+  socket.write("SADD <b>tags 1 2 3 4\nPING\nSADD <b>tags 5\nINCR visits\nXADD jobs 1\nQUIT\n");
   await text(socket);
   await shows(tab.page.locator("#sentence"), /commands are refused/);
   await board.open("Limits");
-  await shows(board.panel("Limits"), /LPUSH/);
+  await shows(board.panel("Limits"), /XADD/);
   for (const shown of [await textOf(board.panel("Limits")), await cluster.driftkv("status")]) {
-    assert.match(shown, /LPUSH \(1\).*namesMax \(1\).*INCR \(1\).*'<b>tags'.* 4 of at most 4.*errorCodes/s);
+    assert.match(shown, /XADD \(1\).*namesMax \(1\).*INCR \(1\).*'<b>tags'.* 4 of at most 4.*errorCodes/s);
   }
   await tab.photograph("limits");
 });

@@ -8,7 +8,7 @@
 //! 4. `store` hands each to the engine, and repeats what certainly had no effect. `keyspace` lists and renames.
 //! 5. `errors` counts the refusals among the replies, and gives errors their codes.
 //!
-//! `pubsub` has the commands for channels, whose messages go from listener to listener.
+//! `pops` has those that wait for a key. `pubsub` has the commands for channels, whose messages go from listener to listener.
 //!
 //! Invariants: a write whose outcome is unknown is never repeated. No error begins with `TRYAGAIN` or `LOADING`, because
 //! some clients then repeat a whole pipeline.
@@ -22,6 +22,7 @@ mod info;
 mod keyspace;
 pub mod lua;
 mod parser;
+mod pops;
 mod pubsub;
 mod script_queue;
 mod scripts;
@@ -65,6 +66,7 @@ struct RedisApi {
     identity: Arc<Identity>,
     scripts: Scripts,
     pubsub: Arc<PubSub>,
+    lines: pops::Lines,
     script_queues: script_queue::ScriptQueues,
     statistics: info::Statistics,
     /// Whether the errors that Valkey would not have given begin with other words than `ERR`.
@@ -109,6 +111,7 @@ impl Listener {
             identity,
             scripts,
             pubsub,
+            lines: Default::default(),
             script_queues: Default::default(),
             statistics: Default::default(),
             has_error_codes: config.redis_error_codes,

@@ -42,7 +42,7 @@ impl Kind {
         match step {
             _ if !step.is_write() => Kind::Read,
             _ if matches!(step.needs(), Some(Allowance::Conditions | Allowance::Scripts)) => Kind::Exclusive,
-            Step::Command(command, _) if matches!(command.name, "HDEL" | "SREM") => Kind::RemoveNames,
+            Step::Command(command, _) if matches!(command.name, "HDEL" | "SREM" | "ZREM" | "LREM") => Kind::RemoveNames,
             Step::Command(command, _) if matches!(command.name, "DEL" | "UNLINK") => Kind::DeleteKey,
             _ => Kind::Write,
         }

@@ -2,7 +2,8 @@
 //!
 //! Nothing is read while a batch runs, so overload slows a client down. The messages for a subscriber are written
 //! between two commands, and one that has missed a message is closed as by a stop.
-//! Invariant: a connection that is closed by a stop has answered every command that it has begun.
+//! Invariant: a connection that is closed by a stop has answered every command that it has begun, except a pop that
+//! waits and has taken nothing.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use super::keyspace::SPRING_ADVICE;
 use super::parser::{Parser, ProtocolError};
 use super::pubsub::{Pipeline, is_unsubscription};
 use super::session::Session;
-use super::{RedisApi, is_set, writer};
+use super::{RedisApi, is_set, pops, writer};
 use crate::connections::Connection;
 use crate::fairness::{Client, ReplyReservation};
 
@@ -40,6 +41,9 @@ const TRANSACTION_GRACE: Duration = Duration::from_secs(3);
 const PIPELINE_GRACE: Duration = Duration::from_secs(2);
 /// How long a closed connection is still read. With unread bytes it would be reset, and could lose its last replies.
 const LINGER: Duration = Duration::from_millis(300);
+
+/// Whether the node stops, and whether the connection has missed a message.
+type Ends = [watch::Receiver<bool>; 2];
 
 struct Served {
     reader: ReadHalf<Connection>,
@@ -111,13 +115,13 @@ impl Served {
     }
 
     /// Answers all whole requests unless a stop comes between, and returns whether the connection stays.
-    async fn answer_all(&mut self, parser: &mut Parser, ends: &[watch::Receiver<bool>]) -> io::Result<bool> {
+    async fn answer_all(&mut self, parser: &mut Parser, ends: &Ends) -> io::Result<bool> {
         let (began, was_in_transaction) = (Instant::now(), self.session.is_in_transaction());
         let why = loop {
             match parser.next(&mut self.input, self.session.limits()) {
                 _ if self.is_overrun => break OVERRUN.to_owned(),
                 Ok(Some(words)) if is_from_browser(&words) => return Err(io::ErrorKind::InvalidData.into()),
-                Ok(Some(words)) => self.take(words).await?,
+                Ok(Some(words)) => self.take(words, ends).await?,
                 Ok(None) if self.batch.is_empty() && self.pipeline.is_empty() && self.output.is_empty() => {
                     return Ok(true);
                 }
@@ -160,7 +164,7 @@ impl Served {
         self.flush().await.map(|()| false)
     }
 
-    async fn take(&mut self, words: Vec<Bytes>) -> io::Result<()> {
+    async fn take(&mut self, words: Vec<Bytes>, ends: &Ends) -> io::Result<()> {
         self.session.api.statistics.commands.inc();
         let planned = match self.session.plan_message(&words) {
             Some(Ok(message)) => {
@@ -174,6 +178,7 @@ impl Served {
             None => self.session.plan(words),
         };
         match planned {
+            Ok(call) if pops::runs_alone(&call) => Box::pin(self.pop(call, ends)).await,
             Ok(call) => {
                 if !self.pipeline.is_empty() || !self.batch.takes(&call, self.session.overlaps_keys()) {
                     self.run_batch().await?;
@@ -186,6 +191,31 @@ impl Served {
                 self.answer(words).await
             }
         }
+    }
+
+    /// A stop closes the connection of a pop that waits, as Valkey does. An early nil would pass for its timeout.
+    async fn pop(&mut self, call: Call, ends: &Ends) -> io::Result<()> {
+        let began = Instant::now();
+        self.run_batch().await?;
+        while !self.session.has_quit {
+            self.flush().await?;
+            let Served { reader, client, input, backlog, is_overrun, session, .. } = self;
+            let mut is_over = true;
+            let interrupted = async {
+                tokio::select! {
+                    biased;
+                    () = read_ahead(reader, (input, backlog, is_overrun), client, session) => {}
+                    () = any_is_set(ends.clone()) => {}
+                    () = session.await_messages() => is_over = false,
+                }
+            };
+            match session.pop(&call, began, interrupted).await {
+                Some(reply) => return self.reply(reply).await,
+                None => self.session.has_quit = is_over,
+            }
+            self.deliver().await?;
+        }
+        Ok(())
     }
 
     async fn answer(&mut self, words: Vec<Bytes>) -> io::Result<()> {
@@ -229,7 +259,7 @@ impl Served {
     /// Many clients send a whole pipeline before they read a reply, so reading must go on while writing waits.
     async fn flush(&mut self) -> io::Result<()> {
         let Served { reader, writer, client, input, output, backlog, is_overrun, session, .. } = self;
-        let (held, backlog_max) = (client.hold(output.len()), session.limits().bytes * BACKLOG_REQUESTS);
+        let held = client.hold(output.len());
         let write = async {
             for piece in output.chunks(PIECE_BYTES) {
                 writer.write_all(piece).await?;
@@ -238,17 +268,8 @@ impl Served {
             writer.flush().await
         };
         let read = async {
-            loop {
-                if input.len() / BACKLOG_STEP_BYTES > backlog.len() {
-                    let more = client.reserve(BACKLOG_STEP_BYTES);
-                    *is_overrun |= more.map(|more| backlog.push(more)).is_err();
-                }
-                *is_overrun |= input.len() > backlog_max;
-                input.truncate(if *is_overrun { 0 } else { usize::MAX });
-                input.reserve(READ_BYTES);
-                let Ok(received @ 1..) = reader.read_buf(input).await else { return std::future::pending().await };
-                session.api.statistics.input_bytes.inc_by(received as u64);
-            }
+            read_ahead(reader, (input, backlog, is_overrun), client, session).await;
+            std::future::pending().await
         };
         tokio::select! {
             biased;
@@ -267,7 +288,27 @@ impl Served {
     }
 }
 
-async fn any_is_set([mut first, mut second]: [watch::Receiver<bool>; 2]) {
+/// Reads requests that cannot be answered yet, until the client has closed the connection.
+async fn read_ahead(
+    reader: &mut ReadHalf<Connection>,
+    (input, backlog, is_overrun): (&mut BytesMut, &mut Vec<ReplyReservation>, &mut bool),
+    client: &Client,
+    session: &Session,
+) {
+    loop {
+        if input.len() / BACKLOG_STEP_BYTES > backlog.len() {
+            let more = client.reserve(BACKLOG_STEP_BYTES);
+            *is_overrun |= more.map(|more| backlog.push(more)).is_err();
+        }
+        *is_overrun |= input.len() > session.limits().bytes * BACKLOG_REQUESTS;
+        input.truncate(if *is_overrun { 0 } else { usize::MAX });
+        input.reserve(READ_BYTES);
+        let Ok(received @ 1..) = reader.read_buf(input).await else { return };
+        session.api.statistics.input_bytes.inc_by(received as u64);
+    }
+}
+
+async fn any_is_set([mut first, mut second]: Ends) {
     tokio::select! {
         () = is_set(&mut first) => {}
         () = is_set(&mut second) => {}

@@ -93,8 +93,9 @@ impl Session {
                 api.began.elapsed().as_secs()
             ),
             "Clients" => format!(
-                "connected_clients:{} blocked_clients:0 pubsub_clients:{}",
+                "connected_clients:{} blocked_clients:{} pubsub_clients:{}",
                 counted.connections.get(),
+                api.lines.blocked.get(),
                 api.kv.handle.metrics().pubsub().subscribers.get()
             ),
             "Memory" => {

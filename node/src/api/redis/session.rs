@@ -15,7 +15,7 @@ use super::pubsub::Subscriber;
 use super::server_commands::ServerCommand;
 use super::store::{CALL, Store};
 use super::writer::Protocol;
-use super::{RedisApi, lua};
+use super::{RedisApi, lua, pops};
 use crate::connections::ConnectInfo;
 use crate::security::{AuthContext, PortKind};
 
@@ -101,7 +101,9 @@ impl Session {
 
     /// The command as steps that can join a batch. Errors: its words, if it needs [`Session::answer`].
     pub(super) fn plan(&mut self, words: Vec<Bytes>) -> Result<Call, Vec<Bytes>> {
-        let is_plain = self.block.is_none() && self.pass.is_some() && !self.only_listens();
+        // A pop must get here even as the first command of a caller without a token, because only a plan can wait.
+        let is_pop = || words.first().and_then(|name| Command::find(name)).is_some_and(Command::is_pop);
+        let is_plain = self.block.is_none() && (self.pass.is_some() || is_pop()) && !self.only_listens();
         let Some((name, rest)) = words.split_first().filter(|_| is_plain) else { return Err(words) };
         let call = if let Some(command) = Command::find(name) {
             self.admit().and_then(|()| self.call(command, words))
@@ -202,6 +204,7 @@ impl Session {
         words.remove(0);
         let call = command.call(words)?;
         self.selected()?;
+        pops::check_keys(&call, self.block.is_some())?;
         call.steps.iter().try_for_each(|(key, _)| self.check_key(key))?;
         if let Some((key, step)) = call.steps.first() {
             step.needs().map_or(Ok(()), |allowance| self.require(allowance, command.name))?;
@@ -354,7 +357,10 @@ pub(super) fn quoted(word: &[u8]) -> String {
 }
 
 fn unknown_command(name: &[u8]) -> Frame {
-    Frame::error(format_args!("unknown command {}: driftkv has strings, counters, hashes and sets", quoted(name)))
+    Frame::error(format_args!(
+        "unknown command {}: driftkv has strings, counters, hashes, sets, lists and sorted sets",
+        quoted(name)
+    ))
 }
 
 /// How many keys a script declares. `words` follow the name of its command.

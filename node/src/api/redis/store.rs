@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_core::config::Mode;
-use driftkv_core::effect::{Failure, Get, Health, List, Listed, Put, ReadMode, Reply, Request};
+use driftkv_core::effect::{Failure, Get, Health, List, Listed, Put, ReadMode, Reply, Request, Watch};
 use driftkv_core::id::{Key, RequestId};
-use driftkv_core::redis::{Database, Frame, Outcome, SCRIPTS_MAX, STEPS_MAX, Snapshot, Step, Transaction};
+use driftkv_core::redis::{Database, Frame, Outcome, SCRIPTS_MAX, STEPS_MAX, Snapshot, Step, Transaction, Type};
 use driftkv_proto::v1;
 use driftkv_wire::traceparent::Caller;
 use tokio::time::Instant;
@@ -29,6 +29,8 @@ pub(super) const CALL: &str = "Redis";
 const REPLY_KEYS_MAX: usize = 130;
 const CACHE_ADVICE: &str = "If a node or region is down, start or replace it first, because deleted and expired keys wait for it. A \
      database that holds only a cache can evict its oldest keys instead (docs/cache.md)";
+/// How long one watch of a blocking pop lasts. The rights of its user are checked before each.
+const WATCH_MS: u32 = 30_000;
 /// The first and the longest pause between two attempts.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 
@@ -128,14 +130,32 @@ impl Store<'_> {
     }
 
     pub(super) async fn read(&self, key: &Bytes) -> Result<Snapshot, Fault> {
-        let key = self.key(key);
-        let is_led = self.api.kv.cluster.mode != Mode::Leaderless;
-        let mode = if is_led { ReadMode::Linearizable } else { ReadMode::Eventual };
-        let get = |timeout_ms| Request::Get(Get { key: key.clone(), mode, max_age_ms: 0, r: 0, timeout_ms });
+        let get = self.get(key);
+        let get = |timeout_ms| Request::Get(Get { timeout_ms, ..get.clone() });
         match self.repeat(|timeout_ms| self.ask(get(timeout_ms))).await? {
             Outcome::Read(snapshot) => Ok(snapshot),
             _ => Err(Fault::wrong_reply()),
         }
+    }
+
+    /// Waits until `key` shows something else than at the bookmark `since`, or for a while. Returns how many members of
+    /// this type it has, with the next bookmark, or `None` if the watch has failed.
+    pub(super) async fn watch(&self, key: &Bytes, kind: Type, since: Bytes) -> Option<(usize, Bytes)> {
+        let watch = self.pass.clone().permit_watch(Watch { get: self.get(key), since, wait_ms: WATCH_MS }).ok()?;
+        let watched = self.api.kv.handle.watch(watch, Caller::Silent).await.ok()?;
+        let members = match &*watched.reply {
+            Reply::Redis { outcome: Outcome::Read(Snapshot { value: Some(value), .. }), .. } if value.kind == kind => {
+                value.fields.len()
+            }
+            _ => 0,
+        };
+        Some((members, watched.bookmark))
+    }
+
+    fn get(&self, key: &Bytes) -> Get {
+        let is_led = self.api.kv.cluster.mode != Mode::Leaderless;
+        let mode = if is_led { ReadMode::Linearizable } else { ReadMode::Eventual };
+        Get { key: self.key(key), mode, max_age_ms: 0, r: 0, timeout_ms: 0 }
     }
 
     pub(super) async fn write(&self, key: &Bytes, transaction: &Transaction) -> Result<Vec<Frame>, Fault> {

@@ -76,12 +76,12 @@ fn a_single_node_serves_redis_clients_once_it_has_printed_its_address() {
 fn the_status_names_refusals_and_large_maps_and_its_advice_gives_errors_their_codes() {
     let up = Up::start(&manifest(1, &format!("{REDIS}  limits: {{namesMax: 4}}\n")));
     let address = format!("127.0.0.1:{}", up.base_port + 5);
-    assert!(wait_for("the port", || ask(&address, "LPUSH jobs 1")).starts_with("-ERR "));
+    assert!(wait_for("the port", || ask(&address, "XADD jobs 1")).starts_with("-ERR "));
     up.driftkv(&["set", "add", "tags", "a", "b", "c", "d"]).ended(0);
     let large = "the map tags in the bucket default has 4 of at most 4 names";
-    up.driftkv(&["status"]).ended(0).shows(&["LPUSH (1)", large, "spec.redis.errorCodes"]);
+    up.driftkv(&["status"]).ended(0).shows(&["XADD (1)", large, "spec.redis.errorCodes"]);
     let coded = manifest(1, &REDIS.replace("{databases", "{errorCodes: true, databases"));
     let up = up.restart(|directory| fs::write(directory.join("cluster.yaml"), &coded).unwrap());
-    assert!(wait_for("the port", || ask(&address, "LPUSH jobs 1")).starts_with("-UNSUPPORTED "));
+    assert!(wait_for("the port", || ask(&address, "XADD jobs 1")).starts_with("-UNSUPPORTED "));
     assert!(!up.driftkv(&["status"]).ended(0).text().contains("errorCodes"));
 }

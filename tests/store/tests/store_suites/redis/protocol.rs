@@ -25,7 +25,7 @@ async fn a_refusal_names_its_setting_and_shows_in_log_metrics_and_status() {
         ("SET m 1", "QUEUED"),
         ("EXEC", "EXECABORT Transaction discarded because a transaction of several keys needs the allowance ManyKeys*"),
         ("WATCH n", "ERR WATCH needs a cluster with a leader*"),
-        ("LPUSH n 1", "ERR unknown command 'LPUSH'*"),
+        ("XADD n 1", "ERR unknown command 'XADD'*"),
         ("CONFIG SET notify-keyspace-events Egx", "ERR*"),
         ("CLIENT TRACKING on", "ERR*"),
         ("COMMAND LIST FILTERBY PATTERN get*", "ERR COMMAND with a filter*"),
@@ -81,7 +81,7 @@ async fn a_pipeline_keeps_its_order_and_bad_input_ends_only_its_own_connection()
     assert!(large.contains("limits.valueBytesMax"), "{large}");
     assert_eq!(
         connection.call(&["x\r\n+OK"]).await.to_string(),
-        "ERR unknown command 'x  +OK': driftkv has strings, counters, hashes and sets"
+        "ERR unknown command 'x  +OK': driftkv has strings, counters, hashes, sets, lists and sorted sets"
     );
     assert_eq!(ask(&mut connection, "GET a").await, "300");
 }

@@ -70,7 +70,7 @@ async fn info_has_only_the_databases_of_its_user_and_strangers_are_not_counted()
     let shape = one_node().with_redis(&["0,bucket=carts,allow=none"]);
     let cluster = Cluster::start(keyring.secure(shape)).await;
     let mut connection = open(&keyring, &cluster.redis_address(0)).await;
-    for words in [&["LPUSH"][..], &["AUTH", &keyring.token("shop")], &["SET", "k", "v"]] {
+    for words in [&["XADD"][..], &["AUTH", &keyring.token("shop")], &["SET", "k", "v"]] {
         connection.call(words).await;
     }
     assert_eq!(cluster.nodes[0].status().await.unwrap().redis_errors, []);
