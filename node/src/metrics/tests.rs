@@ -170,6 +170,7 @@ fn whatever_is_registered_is_on_the_page_that_the_table_is_compared_with() {
         include_str!("scrape.rs"),
         include_str!("store.rs"),
         include_str!("regions.rs"),
+        include_str!("pubsub.rs"),
     ];
     let registered: usize = sources.iter().map(|source| source.matches("registry.register").count()).sum();
     assert_eq!(families(&page()).len(), registered);

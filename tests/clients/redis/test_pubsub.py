@@ -93,7 +93,7 @@ def step(random: Random, protocol: int, only_listens: bool) -> list[Command]:
 def read_to_fence(connection: Connection) -> tuple[list[Reply], bool]:
     """Returns all that has come, and whether the connection is in the subscribed mode of RESP2."""
     connection.send([command("PING", FENCE)])
-    replies = []
+    replies: list[Reply] = []
     while FENCE not in [(reply := connection.receive()).text, *(it.text for it in reply.items)]:
         assert reply != CLOSED, replies
         replies.append(reply)

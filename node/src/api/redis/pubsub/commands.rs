@@ -57,7 +57,7 @@ impl Pipeline {
 }
 
 impl Session {
-    /// Whether the connection takes only the commands of a subscriber. RESP2 could not tell other replies from messages.
+    /// Whether the connection takes only the commands of a subscriber. In RESP2, replies look like messages.
     pub(in crate::api::redis) fn only_listens(&self) -> bool {
         self.protocol == Protocol::Resp2 && self.subscriber.is_subscribed()
     }
@@ -68,7 +68,8 @@ impl Session {
             return Ok(());
         }
         Err(Frame::error(format_args!(
-            "Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+            "Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this \
+             context",
             name.to_lowercase()
         )))
     }

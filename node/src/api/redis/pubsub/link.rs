@@ -59,7 +59,8 @@ pub(super) async fn keep_all(pubsub: Arc<PubSub>) {
                 let peers = pubsub.identity.peers();
                 lock(&pubsub.inlets).forget_all_but(&peers);
                 for (peer, feed) in lock(&pubsub.outlets).set_peers(&peers, Instant::now()) {
-                    tokio::spawn(Link { pubsub: Arc::clone(&pubsub), peer, name: pubsub.identity.name(peer) }.run(feed));
+                    let link = Link { pubsub: Arc::clone(&pubsub), peer, name: pubsub.identity.name(peer) };
+                    tokio::spawn(link.run(feed));
                 }
             }
             _ = repeats.tick() => lock(&pubsub.outlets).repeat_last_numbers(Instant::now()),
@@ -84,7 +85,7 @@ impl Link {
             lock(&self.pubsub.outlets).on_failure(self.peer);
             self.pubsub.streams_changed.notify_waiters();
             while feed.queue.try_recv().is_ok() {}
-            // A call of the peer ends the pause early. Its first part stays, or two nodes could dial each other in a loop.
+            // A call of the peer shortens the pause. Without any pause, two nodes could dial each other in a loop.
             sleep(BACKOFF_MIN).await;
             drop(timeout(backoff - BACKOFF_MIN, feed.caller.changed()).await);
             backoff = (backoff * 2).min(BACKOFF_MAX);

@@ -19,6 +19,10 @@ async fn counted(cluster: &Cluster, name: &str) -> u64 {
     errors.iter().filter(|errors| name == "*" || errors.name == name).map(|errors| errors.count).sum()
 }
 
+fn subscribe_to_long_patterns(count: usize, first: char) -> String {
+    format!("PSUBSCRIBE{}", String::from_iter((0..count).map(|number| format!(" {first}{number:0999}"))))
+}
+
 /// The last reply to these lines on a new connection.
 async fn last_reply(cluster: &Cluster, lines: &str) -> String {
     let (mut connection, mut reply) = (connect(cluster, 0).await, String::new());
@@ -60,18 +64,10 @@ async fn each_refusal_is_counted_once_by_name_and_only_its_first_word_depends_on
         (&format!("DEL{}", format!(" {long}").repeat(4_000)), "LIMIT", "requestSize"),
         (&format!("SUBSCRIBE {long}"), "LIMIT", "channelName"),
         (&format!("EVAL redis.call('publish','{long}',1) 0"), "LIMIT", "channelName"),
-        (&format!("PUBLISH c {}", long.repeat(2_100)), "LIMIT", "messageSize"),
+        (&format!("PUBLISH c {}", "x".repeat((4 << 20) + 1)), "LIMIT", "messageSize"),
         (&format!("PSUBSCRIBE {long}"), "LIMIT", "pattern"),
-        (
-            &format!("PSUBSCRIBE{}", String::from_iter((0..70).map(|it| format!(" *{it:0999}")))),
-            "LIMIT",
-            "subscribedPatterns",
-        ),
-        (
-            &format!("PSUBSCRIBE{}", String::from_iter((0..3_000).map(|it| format!(" {it:01000}")))),
-            "LIMIT",
-            "subscriptions",
-        ),
+        (&subscribe_to_long_patterns(70, '*'), "LIMIT", "subscribedPatterns"),
+        (&subscribe_to_long_patterns(3_000, 'x'), "LIMIT", "subscriptions"),
         (&format!("PUBSUB NUMSUB{}", " c".repeat(70_000)), "LIMIT", "channelsListed"),
         ("EVAL return 2 a b", "LIMIT", "scriptKeys"),
         ("EVAL redis.call('get','other') 1 k", "LIMIT", "scriptKeys"),
