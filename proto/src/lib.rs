@@ -21,12 +21,14 @@ pub mod listen;
 mod opening;
 #[cfg(feature = "grpc")]
 pub mod peer;
+mod range;
 mod redis_errors;
 #[cfg(feature = "grpc")]
 pub mod security;
 mod state;
 
 pub use opening::Opening;
+pub use range::NameRange;
 pub use state::NodeState;
 
 /// Messages, clients and servers of the contract, generated.

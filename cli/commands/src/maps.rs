@@ -16,14 +16,16 @@ mod redis;
 mod update;
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 
 use bytes::Bytes;
-use driftkv_client::{KvError, MapUpdate};
+use driftkv_client::{KvError, MapUpdate, NameRange};
 use driftkv_proto::v1::ErrorCode;
 use tonic::Code;
 
-use crate::args::maps::{CounterCommand, Increment, MapCommand, MapsCommand, Name, Names, RedisCommand, SetCommand};
+use crate::args::maps::{
+    CounterCommand, Increment, MapCommand, MapsCommand, Name, Names, RangeArgs, RedisCommand, SetCommand,
+};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::{style, token, value};
@@ -34,11 +36,15 @@ use update::{Edit, Purpose};
 pub async fn run<C: clap::Args>(command: &MapsCommand<C>, endpoints: &Endpoints) -> Result<(), Failure> {
     use MapsCommand::{Counter, Map, Redis, Set};
     let (args, edit) = match command {
-        Counter(CounterCommand::Get { read, .. }) => return read::run(read, &Part::Counter, endpoints).await,
-        Set(SetCommand::Get { read, .. }) => return read::run(read, &Part::Members, endpoints).await,
-        Map(MapCommand::Get { read, name, name_base64, .. }) => {
+        Counter(CounterCommand::Get { read, .. }) => {
+            return read::run(read, &Part::Counter, &NameRange::new(), endpoints).await;
+        }
+        Set(SetCommand::Get { read, range, .. }) => {
+            return read::run(read, &Part::Members, &range.names()?, endpoints).await;
+        }
+        Map(MapCommand::Get { read, name, name_base64, range, .. }) => {
             let name = name.as_ref().map(|name| to_name(name, *name_base64)).transpose()?;
-            return read::run(read, &name.map_or(Part::All, Part::Name), endpoints).await;
+            return read::run(read, &name.map_or(Part::All, Part::Name), &range.names()?, endpoints).await;
         }
         Redis(RedisCommand::Get { read, .. }) => return redis::get(read, endpoints).await,
         Counter(CounterCommand::Add { update, increment, .. }) => (update, add(Bytes::new(), increment)),
@@ -92,6 +98,28 @@ impl Names {
     /// Each name once, as an update needs them.
     fn bytes(&self) -> Result<BTreeSet<Bytes>, Failure> {
         self.names.iter().map(|name| to_name(name, self.name_base64)).collect()
+    }
+}
+
+impl RangeArgs {
+    fn names(&self) -> Result<NameRange, Failure> {
+        let range = NameRange::new()
+            .start(self.bound("--from", self.from.as_ref())?)
+            .end(self.bound("--to", self.to.as_ref())?)
+            .prefix(self.bound("--prefix", self.prefix.as_ref())?)
+            .limit(self.limit.unwrap_or(0));
+        let range = if self.reverse { range.reverse() } else { range };
+        let page_token = token::to_bytes(self.page_token.as_deref().unwrap_or_default())
+            .map_err(|_| Failure::usage("--page-token: this is not the token that a page has printed"))?;
+        Ok(range.resume(page_token))
+    }
+
+    fn bound(&self, flag: &str, word: Option<&OsString>) -> Result<Bytes, Failure> {
+        let Some(word) = word else { return Ok(Bytes::new()) };
+        to_name(word, self.bounds_base64).map_err(|_| {
+            Failure::usage(format!("--bounds-base64: the value of {flag} is not base64"))
+                .hint("Write it like `nameBase64` in the output of `-o json`.")
+        })
     }
 }
 

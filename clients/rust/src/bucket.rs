@@ -2,12 +2,14 @@
 //!
 //! Invariant: a put or delete of a handle replaces all that the key holds, so it never adds a sibling
 //! to what was there before it.
-//! Not here: how a request travels (`request`), and the other calls (`update`, `many`, `listing`, `map`, `watch`).
+//! Not here: how a request travels (`request`), and the other calls (`update`, `many`, `listing`, `map`, `ranges`,
+//! `watch`).
 
 mod expiries;
 mod listing;
 mod many;
 mod map;
+mod ranges;
 mod request;
 mod update;
 mod watch;
@@ -22,6 +24,7 @@ use crate::{BoxError, Bytes, Error};
 pub use expiries::Expiries;
 pub use listing::Listing;
 pub use map::{Counter, Map, MapContent, Set};
+pub use ranges::{MapEntry, Page};
 use request::Write;
 pub use watch::Watch;
 

@@ -12,6 +12,7 @@
 //! - [`connect`] and [`ConnectOptions`] return a [`Cluster`], which sends each request to an owner of its key.
 //! - A [`Bucket`] reads, replaces, updates and lists values. It retries where that is safe.
 //! - A [`Map`], a [`Counter`] and a [`Set`] merge concurrent changes by themselves.
+//! - A [`NameRange`] chooses names of a map or a set, which come in order and [`Page`] by page.
 //! - A [`Watch`] reports the state of a value or a map whenever it changes.
 //! - A [`testing::TestNode`] gives a test a node, and a bucket of its own.
 //! - An [`Error`] says whether a failed write may have been applied all the same.
@@ -61,7 +62,7 @@ mod ring;
 pub mod testing;
 mod update;
 
-pub use bucket::{Bucket, Counter, Expiries, Listing, Map, MapContent, Set, Ttl, Watch};
+pub use bucket::{Bucket, Counter, Expiries, Listing, Map, MapContent, MapEntry, Page, Set, Ttl, Watch};
 pub use bytes::Bytes;
 pub use cluster::{Cluster, ConnectOptions, connect};
 pub use driftkv_proto::client::{
@@ -69,7 +70,7 @@ pub use driftkv_proto::client::{
     Session, TERM_METADATA, TIMEOUT_DEFAULT, WatchOptions, WatchPool, WatchRouter, Watcher, admin, admin_as,
 };
 pub use driftkv_proto::error::KvError;
-pub use driftkv_proto::{ADMIN_PORT, BUCKET_DEFAULT, CLIENT_PORT, NodeState, REQUEST_ID_BYTES, v1};
+pub use driftkv_proto::{ADMIN_PORT, BUCKET_DEFAULT, CLIENT_PORT, NameRange, NodeState, REQUEST_ID_BYTES, v1};
 pub use error::{BoxError, Error};
 pub use ring::Destination;
 pub use tonic::Code;

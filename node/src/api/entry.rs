@@ -120,12 +120,16 @@ impl KvApi {
         }
     }
 
-    /// Reads a map.
+    /// Reads a map, or a page of its names.
     pub async fn get_map(&self, mut call: CallInfo, get: v1::GetRequest) -> Result<Reserved<v1::MapReply>, Refusal> {
         let reply_bytes_max = get.reply_bytes_max;
+        let range = client::range(&get, self.cluster.limits.key_bytes_max)?;
         let get = Request::Get(client::get_map(get)?);
         match self.ask("GetMap", &mut call, get, Vec::new()).await? {
-            Wire::Map(reply) => call.reserve_within(reply, reply_bytes_max),
+            Wire::Map(mut reply) => {
+                range.apply(&mut reply);
+                call.reserve_within(reply, reply_bytes_max)
+            }
             _ => Err(Refusal::WrongReply),
         }
     }

@@ -10,7 +10,7 @@ use driftkv_core::map::{Change, Content, Edit, Update};
 use driftkv_core::redis::{Step, Transaction, Type, Value};
 use driftkv_proto::v1::change::What;
 use driftkv_proto::v1::session_request::Request as SessionRequest;
-use driftkv_proto::{BUCKET_DEFAULT, REQUEST_ID_BYTES, v1};
+use driftkv_proto::{BUCKET_DEFAULT, NameRange, REQUEST_ID_BYTES, v1};
 
 use super::request_id;
 
@@ -18,6 +18,8 @@ use super::request_id;
 const WAIT_MS_DEFAULT: u32 = 30_000;
 /// No bookmark is longer. A longer context counts as none, so its watch answers at once.
 const SINCE_BYTES_MAX: usize = 2 << 10;
+/// How many times as long as a new name the bound of a range may be. A map keeps its names if the limit is lowered.
+const BOUND_FACTOR: usize = 8;
 
 /// A field that cannot be used. Nothing was done, and the client should correct the request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,6 +48,7 @@ pub fn get(get: v1::GetRequest) -> Result<Get, Invalid> {
     if get.is_redis {
         return Err(Invalid::new("is_redis", "only GetMap reads a Redis key"));
     }
+    refuse_range(&get, "a value has no names; only GetMap reads a range")?;
     let mode = v1::ReadMode::try_from(get.mode);
     let mode = mode.map_err(|_| unknown("mode", get.mode, "READ_MODE_EVENTUAL (0) to READ_MODE_LINEARIZABLE (2)"))?;
     let options = get.options.unwrap_or_default();
@@ -116,16 +119,45 @@ fn with_options(put: Put, is_retry: bool, options: Option<v1::Options>) -> Put {
     Put { is_retry, r: options.r, w: options.w, timeout_ms: options.timeout_ms, ..put }
 }
 
-/// Reads the request for a map or a Redis key, which is a get of its key.
+/// Reads the request for a map or a Redis key, which is a get of its whole key. [`range`] reads the rest.
 pub fn get_map(request: v1::GetRequest) -> Result<Get, Invalid> {
+    if request.is_redis {
+        refuse_range(&request, "a Redis key is read whole; only a map has ranges")?;
+    }
+    let request = NameRange::new().request(request);
     let (is_redis, get) = (request.is_redis, get(v1::GetRequest { is_redis: false, ..request })?);
     let (bucket, key) = (get.key.bucket().clone(), get.key.key().clone());
     Ok(Get { key: if is_redis { Key::redis(&bucket, key) } else { Key::map(bucket, key) }, ..get })
 }
 
+/// Reads the range of a request for a map. No queue counts its bounds while core reads, so their size is limited.
+pub fn range(request: &v1::GetRequest, key_bytes_max: u32) -> Result<NameRange, Invalid> {
+    let bytes_max = (key_bytes_max as usize).saturating_mul(BOUND_FACTOR);
+    for (field, bytes) in [("from", request.from.len()), ("to", request.to.len())] {
+        if bytes > bytes_max {
+            return Err(Invalid::new(field, format!("it has {bytes} bytes; a bound may have at most {bytes_max}")));
+        }
+    }
+    Ok(NameRange::of(request))
+}
+
+fn refuse_range(request: &v1::GetRequest, why: &str) -> Result<(), Invalid> {
+    let fields = [
+        ("from", !request.from.is_empty()),
+        ("to", !request.to.is_empty()),
+        ("reverse", request.reverse),
+        ("limit", request.limit > 0),
+    ];
+    match fields.into_iter().find(|(_, is_set)| *is_set) {
+        Some((field, _)) => Err(Invalid::new(field, why)),
+        None => Ok(()),
+    }
+}
+
 /// Reads a watch of a value or a map. It lasts long, so it keeps no part of the message alive.
 pub fn watch(watch: v1::WatchRequest) -> Result<Watch, Invalid> {
     let request = watch.get.ok_or_else(|| Invalid::new("get", "it is missing; it names the bucket and the key"))?;
+    refuse_range(&request, "a watch shows the whole key, and takes no range")?;
     let get = if watch.is_map && !request.is_redis { get_map(request)? } else { get(request)? };
     let wait_ms = if watch.wait_ms == 0 { WAIT_MS_DEFAULT } else { watch.wait_ms };
     let since = if watch.since.len() > SINCE_BYTES_MAX { Bytes::new() } else { Bytes::copy_from_slice(&watch.since) };

@@ -5,6 +5,7 @@
 mod admins;
 mod clients;
 mod pages;
+mod ranges;
 
 use bytes::Bytes;
 use driftkv_core::effect::Filter;

@@ -84,6 +84,9 @@ pub struct MapRead {
     key: Key,
     /// In the order of their names. An update returns only the counters that it added to.
     entries: Vec<Entry>,
+    /// The `pageToken` of the next page, if the `limit` of a read has left out names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_page_token: Option<String>,
     achieved: Achieved,
     /// Null in leaderless clusters.
     by: Option<Answerer>,
@@ -278,7 +281,14 @@ impl MapRead {
     /// The reply to a read of the map `key`.
     pub fn new(key: Key, reply: &v1::MapReply) -> MapRead {
         let entries = reply.entries.iter().map(Entry::new).collect();
-        MapRead { key, entries, achieved: achieved(reply.achieved), by: reply.by.as_ref().map(answerer) }
+        let next_page_token = Some(encoding::of_context(&reply.next)).filter(|token| !token.is_empty());
+        MapRead {
+            key,
+            entries,
+            next_page_token,
+            achieved: achieved(reply.achieved),
+            by: reply.by.as_ref().map(answerer),
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Maps: what an update asks for, how a reply is read, and the two calls of a [`Client`].
+//! Maps: what an update asks for, how a reply is read, and the calls of a [`Client`].
 //!
 //! Invariant: an update keeps its request id through all attempts, as a put does. That is what
 //! makes a retried increment count once.
@@ -10,6 +10,7 @@ use tonic::{Code, Status};
 use super::connector::KvAs;
 use super::options::check_size;
 use super::{Attempt, Client, GetOptions, PutOptions};
+use crate::NameRange;
 use crate::error::{KvError, from_status, to_status};
 use crate::v1::{self, Change, ErrorCode, GetRequest, Imported, Intent, MapReply, UpdateRequest, change, entry};
 
@@ -155,7 +156,19 @@ impl Client {
     /// Returns the fields and counters of a map, in the order of their names. A map that does not
     /// exist has none.
     pub async fn get_map(&self, bucket: &str, key: impl Into<Bytes>, options: GetOptions) -> Result<MapReply, KvError> {
-        self.get_entries(bucket, key.into(), false, options).await
+        self.get_entries(bucket, key.into(), false, &NameRange::new(), options).await
+    }
+
+    /// Returns the first page of a range of a map's names. While the reply has `next`, give that to
+    /// [`NameRange::resume`] to get the range of the next page.
+    pub async fn get_map_range(
+        &self,
+        bucket: &str,
+        key: impl Into<Bytes>,
+        range: &NameRange,
+        options: GetOptions,
+    ) -> Result<MapReply, KvError> {
+        self.get_entries(bucket, key.into(), false, range, options).await
     }
 
     pub(super) async fn get_entries(
@@ -163,16 +176,21 @@ impl Client {
         bucket: &str,
         key: Bytes,
         is_redis: bool,
+        range: &NameRange,
         options: GetOptions,
     ) -> Result<MapReply, KvError> {
-        check_size(&options.request(bucket, key.clone(), 0))?;
+        check_size(&range.request(options.request(bucket, key.clone(), 0)))?;
         let call = |mut kv: KvAs, attempt: Attempt| {
-            let get = GetRequest { is_redis, ..options.request(bucket, key.clone(), attempt.timeout_ms) };
+            let get =
+                range.request(GetRequest { is_redis, ..options.request(bucket, key.clone(), attempt.timeout_ms) });
             let request =
                 self.request(GetRequest { reply_bytes_max: self.reply_bytes_max, max_age_ms: self.max_age_ms, ..get });
             async move { kv.get_map(request).await.map_err(explain_unary) }
         };
-        self.attempts(self.reading(&options), call).await
+        let mut reply = self.attempts(self.reading(&options), call).await?;
+        // A node that does not know ranges returns the whole map.
+        range.apply(&mut reply);
+        Ok(reply)
     }
 }
 

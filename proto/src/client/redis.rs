@@ -7,6 +7,7 @@ use bytes::Bytes;
 use tonic::Code;
 
 use super::{Client, GetOptions, PutOptions};
+use crate::NameRange;
 use crate::error::KvError;
 use crate::v1::{self, ErrorCode, MapReply, RedisImport, RedisType, UpdateRequest};
 
@@ -21,7 +22,7 @@ impl Client {
         key: impl Into<Bytes>,
         options: GetOptions,
     ) -> Result<MapReply, KvError> {
-        let reply = self.get_entries(bucket, key.into(), true, options).await?;
+        let reply = self.get_entries(bucket, key.into(), true, &NameRange::new(), options).await?;
         let is_map = reply.redis_type() == RedisType::Unspecified && !reply.entries.is_empty();
         if is_map { Err(without_redis()) } else { Ok(reply) }
     }

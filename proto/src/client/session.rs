@@ -24,6 +24,7 @@ use super::credentials::READ_EVERY;
 use super::map::{MapUpdate, explain_in_session};
 use super::options::{GetOptions, PutOptions, TIMEOUT_DEFAULT, check_size, node_timeout_ms};
 use super::{Connector, Credentials};
+use crate::NameRange;
 use crate::error::{KvError, from_status};
 use crate::v1::{
     ErrorCode, GetReply, GetRequest, MapReply, PutReply, PutRequest, SessionReply, SessionRequest, UpdateRequest,
@@ -169,10 +170,25 @@ impl Session {
 
     /// Returns the fields and counters of a map, in the order of their names.
     pub async fn get_map(&self, bucket: &str, key: impl Into<Bytes>, options: GetOptions) -> Result<MapReply, KvError> {
+        self.get_map_range(bucket, key, &NameRange::new(), options).await
+    }
+
+    /// Returns the first page of a range of a map's names, as [`super::Client::get_map_range`] does.
+    pub async fn get_map_range(
+        &self,
+        bucket: &str,
+        key: impl Into<Bytes>,
+        range: &NameRange,
+        options: GetOptions,
+    ) -> Result<MapReply, KvError> {
         let (key, reply_bytes_max) = (key.into(), self.reply_bytes_max);
-        let request =
-            |timeout_ms| Request::GetMap(GetRequest { reply_bytes_max, ..options.request(bucket, key, timeout_ms) });
-        self.call_for_map(request, false, options.timeout).await
+        let request = |timeout_ms| {
+            Request::GetMap(range.request(GetRequest { reply_bytes_max, ..options.request(bucket, key, timeout_ms) }))
+        };
+        let mut reply = self.call_for_map(request, false, options.timeout).await?;
+        // A node that does not know ranges returns the whole map.
+        range.apply(&mut reply);
+        Ok(reply)
     }
 
     async fn call_for_map(

@@ -193,6 +193,19 @@ pub struct GetRequest {
     /// GetMap reads the key of the Redis API instead of the map. Other calls refuse this.
     #[prost(bool, tag = "7")]
     pub is_redis: bool,
+    /// GetMap returns only the names from this one on, in the order of their bytes. Empty: from the lowest. Get, Watch
+    /// and `is_redis` refuse this field and the next three.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub from: ::prost::bytes::Bytes,
+    /// only the names below this one; empty: up to the highest
+    #[prost(bytes = "bytes", tag = "9")]
+    pub to: ::prost::bytes::Bytes,
+    /// the highest names come first; `from` is still the low end
+    #[prost(bool, tag = "10")]
+    pub reverse: bool,
+    /// the most names of the reply; a field and a counter of one name count once; 0: no limit
+    #[prost(uint32, tag = "11")]
+    pub limit: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Sibling {
@@ -468,8 +481,8 @@ pub mod entry {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MapReply {
-    /// In the order of their names. An update returns only the counters that it added to. Without a leader, these
-    /// counts may lack concurrent increments.
+    /// In the order of their names, which descends with `reverse`. An update returns only the counters that it added to.
+    /// Without a leader, these counts may lack concurrent increments.
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
     #[prost(message, optional, tag = "2")]
@@ -495,6 +508,10 @@ pub struct MapReply {
     /// a RedisImport has left a key as it was
     #[prost(bool, tag = "9")]
     pub was_kept: bool,
+    /// Set if `limit` has left out names of the range. To get them, repeat the request with this as `from`, or with
+    /// `reverse` as `to`. Empty: this was the last page.
+    #[prost(bytes = "bytes", tag = "10")]
+    pub next: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionRequest {
@@ -1021,7 +1038,8 @@ pub mod kv_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Kv", "Update"));
             self.inner.unary(req, path, codec).await
         }
-        /// Reads a map from R replicas. One that does not exist has no entries.
+        /// Reads a map from R replicas. One that does not exist has no entries. `from`, `to`, `reverse` and `limit` choose a
+        /// range of its names. Nodes before 0.5.0 ignore them and return the whole map, so apply them to the reply again.
         pub async fn get_map(
             &mut self,
             request: impl tonic::IntoRequest<super::GetRequest>,
@@ -1138,7 +1156,8 @@ pub mod kv_server {
             &self,
             request: tonic::Request<super::UpdateRequest>,
         ) -> std::result::Result<tonic::Response<super::MapReply>, tonic::Status>;
-        /// Reads a map from R replicas. One that does not exist has no entries.
+        /// Reads a map from R replicas. One that does not exist has no entries. `from`, `to`, `reverse` and `limit` choose a
+        /// range of its names. Nodes before 0.5.0 ignore them and return the whole map, so apply them to the reply again.
         async fn get_map(
             &self,
             request: tonic::Request<super::GetRequest>,

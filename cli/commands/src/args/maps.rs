@@ -99,12 +99,14 @@ pub enum SetCommand<C: ClapArgs> {
         #[command(flatten)]
         nodes: C,
     },
-    /// Print the members, one on each line
+    /// Print the members, or a range of them, one on each line
     ///
     /// A member that cannot be printed is quoted as $'…'. `-o json` is exact.
     Get {
         #[command(flatten)]
         read: GetArgs,
+        #[command(flatten)]
+        range: RangeArgs,
         #[command(flatten)]
         nodes: C,
     },
@@ -159,7 +161,7 @@ pub enum MapCommand<C: ClapArgs> {
         #[command(flatten)]
         nodes: C,
     },
-    /// Print all fields and counters, or those of one name
+    /// Print all fields and counters, or those of one name or of a range of names
     ///
     /// Into a pipe, each line has a name, the word `field` or `counter`, and the content, separated by
     /// tabs. What cannot be printed is quoted as $'…'. With NAME, a field is written as it is.
@@ -167,11 +169,16 @@ pub enum MapCommand<C: ClapArgs> {
         #[command(flatten)]
         read: GetArgs,
         /// The name [default: all]
-        #[arg(allow_negative_numbers = true)]
+        #[arg(
+            allow_negative_numbers = true,
+            conflicts_with_all = ["from", "to", "prefix", "reverse", "limit", "page_token", "bounds_base64"]
+        )]
         name: Option<OsString>,
         /// NAME is in base64, like `nameBase64` in the output of `-o json`
         #[arg(long, requires = "name")]
         name_base64: bool,
+        #[command(flatten)]
+        range: RangeArgs,
         #[command(flatten)]
         nodes: C,
     },
@@ -200,6 +207,32 @@ pub struct UpdateArgs {
     pub request_id: Option<String>,
     #[command(flatten)]
     pub regions: WaitFor,
+}
+
+/// The flags that choose a range of a map's names.
+#[derive(Debug, ClapArgs)]
+pub struct RangeArgs {
+    /// Only this name and those above it, in the order of their bytes
+    #[arg(long, value_name = "NAME", allow_negative_numbers = true)]
+    pub from: Option<OsString>,
+    /// Only the names below this one
+    #[arg(long, value_name = "NAME", allow_negative_numbers = true)]
+    pub to: Option<OsString>,
+    /// Only the names that begin with this
+    #[arg(long, allow_negative_numbers = true)]
+    pub prefix: Option<OsString>,
+    /// --from, --to and --prefix are in base64, like `nameBase64` in the output of `-o json`
+    #[arg(long)]
+    pub bounds_base64: bool,
+    /// Print the highest names first. --from is still the low end
+    #[arg(long)]
+    pub reverse: bool,
+    /// Print at most this many names, and say how to get the next page [default: all]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    pub limit: Option<u32>,
+    /// Continue after the page that printed this token. Keep the other flags as they were
+    #[arg(long, value_name = "TOKEN", allow_hyphen_values = true)]
+    pub page_token: Option<String>,
 }
 
 #[derive(Debug, ClapArgs)]

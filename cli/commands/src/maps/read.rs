@@ -3,6 +3,7 @@
 
 use std::io::IsTerminal;
 
+use driftkv_client::NameRange;
 use driftkv_proto::v1::{Entry, MapReply};
 
 use super::part::Part;
@@ -12,13 +13,13 @@ use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::key::Key;
 use crate::style::{self, Paint, word};
-use crate::{kv, layout, leader, show};
+use crate::{kv, layout, leader, show, token};
 
 /// Runs the command.
-pub async fn run(args: &GetArgs, part: &Part, endpoints: &Endpoints) -> Result<(), Failure> {
+pub async fn run(args: &GetArgs, part: &Part, range: &NameRange, endpoints: &Endpoints) -> Result<(), Failure> {
     let (key, output) = (Key::of(&args.key)?, args.key.output);
     let (client, options) = kv::reader(args, endpoints)?;
-    let reply = client.get_map(&key.bucket, key.bytes.clone(), options.clone()).await;
+    let reply = client.get_map_range(&key.bucket, key.bytes.clone(), range, options.clone()).await;
     let mut reply = reply.map_err(|error| super::failure(&error))?;
     let (chosen, rest): (Vec<Entry>, Vec<Entry>) = reply.entries.drain(..).partition(|entry| part.has(entry));
     reply.entries = chosen;
@@ -31,6 +32,15 @@ pub async fn run(args: &GetArgs, part: &Part, endpoints: &Endpoints) -> Result<(
             style::print_value(output, &fields.into())?;
         }
         Output::Text => style::print(as_text(part, &reply, std::io::stdout().is_terminal())?)?,
+    }
+    if !reply.next.is_empty() {
+        if matches!(output, Output::Text) {
+            style::note(&format!("more follow: --page-token {}", token::of_context(&reply.next)));
+        }
+        return Ok(());
+    }
+    if reply.entries.is_empty() && !range.is_whole() {
+        return Err(Failure::new(Exit::NotFound, format!("not found: {} in this range", part.absent(&key))));
     }
     if reply.entries.is_empty() {
         let hint = other::instead_of_entries(&endpoints.connect()?, &key, &rest, "get", &options).await;

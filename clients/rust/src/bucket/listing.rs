@@ -14,9 +14,9 @@ use crate::error::only_value;
 use crate::v1::{ListRequest, ListedKey};
 use crate::{Bytes, Error};
 
-/// The keys or items of a bucket, in the order of the ring. It is no snapshot.
+/// The keys or items of a bucket, in the order of the ring, or the pages of a map. It is no snapshot.
 #[must_use]
-pub struct Listing<T>(BoxStream<'static, Result<T, Error>>);
+pub struct Listing<T>(pub(super) BoxStream<'static, Result<T, Error>>);
 
 impl Bucket {
     /// Lists the keys that begin with `prefix` and have a value. Maps and Redis keys are left out.

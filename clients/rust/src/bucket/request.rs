@@ -10,7 +10,9 @@ use tokio::time::Instant;
 use super::{Bucket, Ttl};
 use crate::nodes::{Attempt, RequestInfo, Turn};
 use crate::v1::{GetReply, Intent, ListReply, ListRequest, MapReply, ReadMode};
-use crate::{Bytes, Client, Destination, GetOptions, KvError, MapUpdate, PutOptions, REQUEST_ID_BYTES, Session};
+use crate::{
+    Bytes, Client, Destination, GetOptions, KvError, MapUpdate, NameRange, PutOptions, REQUEST_ID_BYTES, Session,
+};
 
 /// A put, or a delete if it has no value.
 #[derive(Debug)]
@@ -67,8 +69,12 @@ impl Bucket {
     }
 
     pub(super) async fn read_map(&self, key: &Bytes) -> Result<MapReply, KvError> {
+        self.read_range(key, &NameRange::new()).await
+    }
+
+    pub(super) async fn read_range(&self, key: &Bytes, range: &NameRange) -> Result<MapReply, KvError> {
         let call = |attempt: Attempt| async move {
-            self.client(&attempt)?.get_map(&self.name, key.clone(), self.get_options(&attempt)).await
+            self.client(&attempt)?.get_map_range(&self.name, key.clone(), range, self.get_options(&attempt)).await
         };
         let reply = self.send(self.reading(Destination::of_map(&self.name, key)), call).await?;
         self.nodes.learn(reply.layout_version, reply.by.as_ref());

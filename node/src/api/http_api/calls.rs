@@ -288,15 +288,14 @@ fn info(head: Parts) -> CallInfo {
 }
 
 fn reading(target: &Target) -> v1::GetRequest {
-    v1::GetRequest {
+    target.range().request(v1::GetRequest {
         bucket: target.bucket.clone(),
         key: target.key.clone(),
         mode: target.mode.into(),
         options: Some(target.options),
-        reply_bytes_max: 0,
         max_age_ms: target.max_age_ms,
-        is_redis: false,
-    }
+        ..v1::GetRequest::default()
+    })
 }
 
 fn key(target: &Target) -> json::Key {

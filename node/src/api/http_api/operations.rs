@@ -4,7 +4,8 @@ use axum::http::Method;
 
 use super::Header::{self, Context, IdempotencyKey, IfMatch, IfNoneMatch, Retry, Since};
 use super::Parameter::{
-    self, Base64, Format, Limit, MaxAge, Mode, PageToken, Prefix, R, Timeout, Ttl, Values, W, Wait, WaitFor,
+    self, Base64, Format, Limit, MaxAge, Mode, PageToken, Prefix, R, Reverse, Timeout, To, Ttl, Values, W, Wait,
+    WaitFor,
 };
 
 const KEYS: &str = "/v1/buckets/{bucket}/keys";
@@ -13,6 +14,8 @@ const MAP: &str = "/v1/buckets/{bucket}/maps/{key}";
 const REDIS: &str = "/v1/buckets/{bucket}/redis/{key}";
 
 const READS: &[Parameter] = &[R, Mode, MaxAge, Timeout, Base64, Format, Wait];
+const MAP_READS: &[Parameter] =
+    &[R, Mode, MaxAge, Timeout, Base64, Format, Wait, Parameter::From, To, Prefix, Reverse, Limit, PageToken];
 const WRITES: &[Parameter] = &[R, W, Ttl, Timeout, WaitFor, Base64, Format];
 const DELETES: &[Parameter] = &[R, W, Timeout, WaitFor, Base64, Format];
 
@@ -22,7 +25,7 @@ pub static OPERATIONS: [Operation; 9] = [
     operation(Call::Put, Method::PUT, KEY, WRITES, &[Context, IfMatch, IfNoneMatch, IdempotencyKey, Retry]),
     operation(Call::Delete, Method::DELETE, KEY, DELETES, &[Context, IfMatch, IdempotencyKey, Retry]),
     operation(Call::List, Method::GET, KEYS, &[Prefix, Limit, PageToken, Values, R, Base64, Format], &[]),
-    operation(Call::GetMap, Method::GET, MAP, READS, &[Since]),
+    operation(Call::GetMap, Method::GET, MAP, MAP_READS, &[Since]),
     operation(Call::Update, Method::PATCH, MAP, WRITES, &[IdempotencyKey, Retry]),
     operation(Call::Clear, Method::DELETE, MAP, DELETES, &[IdempotencyKey, Retry]),
     operation(Call::GetRedis, Method::GET, REDIS, &[R, Mode, MaxAge, Timeout, Base64, Format], &[]),

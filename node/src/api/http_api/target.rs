@@ -5,7 +5,7 @@
 use axum::http::Uri;
 use bytes::Bytes;
 use driftkv_json::encoding;
-use driftkv_proto::{TTL_MS_MAX, v1};
+use driftkv_proto::{NameRange, TTL_MS_MAX, v1};
 use driftkv_user_io::duration;
 
 use super::{Operation, Problem};
@@ -31,6 +31,9 @@ pub enum Parameter {
     Format,
     Wait,
     WaitFor,
+    From,
+    To,
+    Reverse,
 }
 
 /// What the path and the query say. What they leave out has the default of gRPC.
@@ -50,6 +53,9 @@ pub struct Target {
     pub wants_json: Option<bool>,
     pub wait_ms: u32,
     pub wait_for: Vec<String>,
+    from: Bytes,
+    to: Bytes,
+    is_reverse: bool,
     is_bucket_base64: bool,
     is_key_base64: bool,
 }
@@ -72,6 +78,9 @@ impl Parameter {
             Parameter::Format => "format",
             Parameter::Wait => "wait",
             Parameter::WaitFor => "waitFor",
+            Parameter::From => "from",
+            Parameter::To => "to",
+            Parameter::Reverse => "reverse",
         }
     }
 }
@@ -85,6 +94,13 @@ impl Target {
             target.read_path(rest).map_err(Problem::invalid)?;
         }
         Ok(target)
+    }
+
+    /// The names of a map that the query asks for.
+    pub fn range(&self) -> NameRange {
+        let range = NameRange::new().start(&self.from).end(&self.to).prefix(&self.prefix).limit(self.limit);
+        let range = if self.is_reverse { range.reverse() } else { range };
+        range.resume(&self.page_token)
     }
 
     fn read_query(&mut self, known: &[Parameter], query: &str) -> Result<(), String> {
@@ -137,6 +153,9 @@ impl Target {
             (Parameter::Mode, "linearizable") => self.mode = v1::ReadMode::Linearizable,
             (Parameter::Mode, _) => return Err(wrong("eventual, monotonic or linearizable")),
             (Parameter::Prefix, _) => self.prefix = value.clone(),
+            (Parameter::From, _) => self.from = value.clone(),
+            (Parameter::To, _) => self.to = value.clone(),
+            (Parameter::Reverse, _) => self.is_reverse = text.parse().map_err(|_| wrong("true or false"))?,
             (Parameter::PageToken, _) => {
                 self.page_token = encoding::to_bytes(text).map_err(|_| wrong("the nextPageToken of the last page"))?;
             }

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use driftkv_core::effect::{Failure, Request};
 use driftkv_core::id::RequestId;
+use driftkv_proto::NameRange;
 use driftkv_proto::v1::session_reply::Reply as Wire;
 use driftkv_proto::v1::session_request::Request as Asked;
 use driftkv_proto::v1::{self, ErrorCode, SessionReply, SessionRequest};
@@ -177,16 +178,20 @@ impl Session {
             }
             _ => Vec::new(),
         };
-        let request = match client::session(request) {
-            Ok(request) => request,
-            Err(invalid) => return Some(failed(id, &Failure::from(invalid))),
+        let range = match &request {
+            Some(Asked::GetMap(get)) => client::range(get, self.api.cluster.limits.key_bytes_max),
+            _ => Ok(NameRange::new()),
+        };
+        let (request, range) = match (client::session(request), range) {
+            (Ok(request), Ok(range)) => (request, range),
+            (Err(invalid), _) | (_, Err(invalid)) => return Some(failed(id, &Failure::from(invalid))),
         };
         let put = match &request {
             Request::Get(_) => None,
             Request::Put(put) => Some(put.request),
         };
         let quorum = Quorum::of(&request, &self.api.cluster, &self.api.buckets);
-        let slot = self.waiting.enter(Caller { id, put, quorum, reply_bytes_max });
+        let slot = self.waiting.enter(Caller { id, put, quorum, reply_bytes_max, range });
         let to =
             ReplyTo::Session { id: slot, to: self.to.clone(), client: self.client.clone(), is_read: put.is_none() };
         let submission =
@@ -205,8 +210,8 @@ impl Session {
     }
 
     fn answer(&mut self, slot: u64, outcome: Outcome) -> Option<SessionReply> {
-        let Caller { id, put, quorum, reply_bytes_max } = self.waiting.leave(slot)?;
-        let reply = match outcome {
+        let Caller { id, put, quorum, reply_bytes_max, range } = self.waiting.leave(slot)?;
+        let mut reply = match outcome {
             Ok(reply) => {
                 SessionReply { id, reply: Some(answer::reply(reply, put, quorum, self.api.handle.ring_version())) }
             }
@@ -214,6 +219,10 @@ impl Session {
         };
         if put.is_none() {
             self.waiting.saw(reply.encoded_len());
+        }
+        // Order: the estimate comes first, because the engine hands over whole maps, however small their pages are.
+        if let Some(Wire::Map(map)) = &mut reply.reply {
+            range.apply(map);
         }
         Some(limited(reply, reply_bytes_max))
     }
@@ -288,7 +297,6 @@ fn limited(reply: SessionReply, bytes_max: u32) -> SessionReply {
 }
 
 /// The request that a reply belongs to.
-#[derive(Clone, Copy)]
 struct Caller {
     /// The client's number for the request.
     id: u64,
@@ -297,6 +305,8 @@ struct Caller {
     quorum: Quorum,
     /// The largest reply that the client takes; 0 is no limit.
     reply_bytes_max: u32,
+    /// The names of a map that the client has asked for.
+    range: NameRange,
 }
 
 /// The requests that the engine has. They have numbers of our own, because a client may use one of

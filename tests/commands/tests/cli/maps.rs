@@ -67,6 +67,7 @@ fn all_commands(up: &Up) {
     counters(up);
     sets(up);
     maps(up);
+    ranges(up);
     mistakes(up);
     the_other_kind_is_named(up);
 }
@@ -108,6 +109,24 @@ fn sets(up: &Up) {
     run(up, "set get empty").ended(0);
     run(up, "set delete -b b tags").ended(0);
     run(up, "set get -b b tags").ended(3).reports(&["has no members"]);
+}
+
+fn ranges(up: &Up) {
+    run(up, "set add room a1 a2 b").ended(0);
+    run(up, "set add room --name-base64 +A==").ended(0);
+    assert_eq!(out(up, "set get room --from a2 --to c"), "a2\nb\n");
+    assert_eq!(out(up, "map get room --prefix a --reverse"), "a2\tfield\t\na1\tfield\t\n");
+    assert_eq!(out(up, "set get room --bounds-base64 --prefix +A=="), "$'\\370'\n");
+    let first = run(up, "set get room --limit 3").ended(0).reports(&["more follow: --page-token -A"]);
+    assert_eq!(first.text(), "a1\na2\nb\n");
+    assert_eq!(out(up, "set get room --limit 3 --page-token -A"), "$'\\370'\n");
+    assert_eq!(run(up, "map get room --reverse --limit 1 -o json").ended(0).json()["nextPageToken"], "-A");
+    assert_eq!(out(up, "set get room --reverse --limit 2 --page-token -A"), "b\na2\n");
+    run(up, "set get room --prefix c").ended(3).reports(&["has no members in this range"]);
+    for wrong in ["a1 --limit 1", "--limit 0", "--page-token *", "--bounds-base64 --from *"] {
+        run(up, &format!("map get room {wrong}")).ended(2);
+    }
+    run(up, "set delete room").ended(0);
 }
 
 fn maps(up: &Up) {

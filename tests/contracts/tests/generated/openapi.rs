@@ -57,7 +57,7 @@ fn operation(route: &Operation, requests: &mut SchemaGenerator, replies: &mut Sc
         Call::List => {
             ("list", "Returns one page of the values, maps and Redis keys of a bucket, in the order of the ring.")
         }
-        Call::GetMap => ("getMap", "Reads a map. One that does not exist has no entries."),
+        Call::GetMap => ("getMap", "Reads a map, or a range of its names. One that does not exist has no entries."),
         Call::Update => ("updateMap", "Changes fields and counters of a map, all together."),
         Call::Clear => ("clearMap", "Removes all names of a map."),
         Call::GetRedis => ("getRedis", "Reads a key of the Redis API. The bucket is that of its database."),
@@ -72,7 +72,8 @@ fn operation(route: &Operation, requests: &mut SchemaGenerator, replies: &mut Sc
         let schema = json!({"type": "string", "minLength": 1});
         json!({"name": name, "in": "path", "required": true, "description": description, "schema": schema, "example": example})
     });
-    let others = route.parameters.iter().copied().map(parameter).chain(route.headers.iter().copied().map(header));
+    let in_query = route.parameters.iter().map(|it| parameter(route.call, *it));
+    let others = in_query.chain(route.headers.iter().copied().map(header));
     let parameters: Value = in_path.chain(others).collect();
     let mut operation = json!({"operationId": id, "summary": summary, "parameters": parameters, "responses": responses(route, replies)});
     if route.call == Call::Put {
@@ -86,7 +87,7 @@ fn operation(route: &Operation, requests: &mut SchemaGenerator, replies: &mut Sc
     operation
 }
 
-fn parameter(parameter: Parameter) -> Value {
+fn parameter(call: Call, parameter: Parameter) -> Value {
     let quorum = json!({"type": "integer", "minimum": 1, "maximum": 7});
     let span = json!({"type": "string", "pattern": format!("^{SPAN}$")});
     let (description, schema) = match parameter {
@@ -107,6 +108,16 @@ fn parameter(parameter: Parameter) -> Value {
         Parameter::WaitFor => (
             "Other regions, separated by commas, that must have the write before it is answered.",
             json!({"type": "string"}),
+        ),
+        Parameter::From => ("Reads only the names from these bytes on.", json!({"type": "string"})),
+        Parameter::To => ("Reads only the names below these bytes. Empty: no bound.", json!({"type": "string"})),
+        Parameter::Reverse => ("Whether the highest names come first.", json!({"type": "boolean", "default": false})),
+        Parameter::Prefix if call == Call::GetMap => {
+            ("Reads only the names that begin with these bytes.", json!({"type": "string"}))
+        }
+        Parameter::Limit if call == Call::GetMap => (
+            "The most names of a page. The default is all.",
+            json!({"type": "integer", "minimum": 1, "maximum": u32::MAX}),
         ),
         Parameter::Prefix => ("Lists only keys that begin with these bytes.", json!({"type": "string"})),
         Parameter::Limit => {
@@ -179,7 +190,7 @@ fn responses(route: &Operation, types: &mut SchemaGenerator) -> Value {
         }
         Call::List => json!({"200": json("One page.", types.subschema_for::<types::Page>().into())}),
         Call::GetMap => json!({
-            "200": json("The map.", types.subschema_for::<types::MapRead>().into()),
+            "200": json("The map, or one page of it.", types.subschema_for::<types::MapRead>().into()),
             "304": {"description": "A watch has found no change."},
         }),
         Call::Update => {

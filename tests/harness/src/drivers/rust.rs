@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use driftkv_client::v1::{ErrorCode, ReadMode};
-use driftkv_client::{Bucket, Bytes, Cluster, ConnectOptions, Error, MapContent, MapUpdate, Ttl};
+use driftkv_client::{
+    Bucket, Bytes, Cluster, ConnectOptions, Error, MapContent, MapEntry, MapUpdate, NameRange, Page, Ttl,
+};
 use futures_util::TryStreamExt;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -45,6 +47,11 @@ struct Call {
     put: BTreeMap<String, String>,
     add: BTreeMap<String, i64>,
     remove: Vec<String>,
+    from: String,
+    to: String,
+    reverse: bool,
+    limit: u32,
+    page_token: String,
     id: String,
     kind: String,
     wait_ms: u64,
@@ -163,8 +170,41 @@ async fn perform(bucket: Bucket, call: Call) -> Result<Value, Error> {
         "set_add" => bucket.set(key).add(call.names).await?.into(),
         "set_remove" => bucket.set(key).remove(call.names).await?.into(),
         "set_get" => bucket.set(key).get().await?.into_iter().map(text).collect(),
+        "map_page" | "map_pages" | "set_page" | "set_pages" => read_range(&bucket, &call).await?,
         other => panic!("there is no call `{other}`"),
     })
+}
+
+async fn read_range(bucket: &Bucket, call: &Call) -> Result<Value, Error> {
+    let range = NameRange::new().start(&call.from).end(&call.to).prefix(&call.prefix).limit(call.limit);
+    let range = if call.reverse { range.reverse() } else { range };
+    let (range, map, set) = (range.resume(&call.page_token), bucket.map(&call.key), bucket.set(&call.key));
+    Ok(match call.op.as_str() {
+        "map_page" => page(map.page(range).await?, pair),
+        "set_page" => page(set.page(range).await?, text),
+        "map_pages" => {
+            let pages: Vec<Page<MapEntry>> = map.pages(range).try_collect().await?;
+            pages.into_iter().map(|it| items(it.items, pair)).collect()
+        }
+        _ => {
+            let pages: Vec<Page<Bytes>> = set.pages(range).try_collect().await?;
+            pages.into_iter().map(|it| items(it.items, text)).collect()
+        }
+    })
+}
+
+fn page<T, V: Into<Value>>(page: Page<T>, convert: fn(T) -> V) -> Value {
+    let (items, token) = (items(page.items, convert), maybe_text(page.next_page_token));
+    json!({"items": items, "next_page_token": token})
+}
+
+fn items<T, V: Into<Value>>(items: Vec<T>, convert: fn(T) -> V) -> Value {
+    items.into_iter().map(convert).collect()
+}
+
+fn pair(entry: MapEntry) -> Value {
+    let content = entry.count.map_or(maybe_text(entry.value), Value::from);
+    Value::Array(vec![text(entry.name).into(), content])
 }
 
 async fn update(bucket: &Bucket, call: &Call) -> Result<Value, Error> {

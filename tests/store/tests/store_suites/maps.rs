@@ -6,6 +6,7 @@ mod buckets;
 pub mod busy;
 mod calls;
 mod members;
+mod ranges;
 mod size;
 mod storm;
 

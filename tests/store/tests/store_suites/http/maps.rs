@@ -5,7 +5,43 @@ use serde_json::{Value, json};
 
 use super::User;
 
-driftkv_harness::in_both_modes! { a_map_is_changed_read_and_cleared_and_a_retry_counts_once(3) }
+driftkv_harness::in_both_modes! {
+    a_range_of_names_is_read_page_by_page(3),
+    a_map_is_changed_read_and_cleared_and_a_retry_counts_once(3),
+}
+
+async fn a_range_of_names_is_read_page_by_page(shape: Shape) {
+    let mut user = User::of(shape).await;
+    let changes = json!([{"name": "a1", "add": 1}, {"name": "a2", "add": 2}, {"name": "b", "add": 3}, {"nameBase64": "/w==", "add": 4}]);
+    user.send("PATCH maps/room", &[], json!({"changes": changes}).to_string()).await.is(200);
+    for (query, expected) in [
+        ("limit=3", json!([[1, 2, 3], [4]])),
+        ("reverse=true&limit=1", json!([[4], [3], [2], [1]])),
+        ("from=a2&to=%FF", json!([[2, 3]])),
+        ("prefix=a&limit=1&reverse=false", json!([[1], [2]])),
+        ("prefix=c", json!([[]])),
+    ] {
+        let (mut pages, mut token) = (Vec::<Value>::new(), String::new());
+        loop {
+            let page = user.read(&format!("maps/room?{query}&pageToken={token}"), &[]).await.is(200).json();
+            pages.push(page["entries"].as_array().unwrap().iter().map(|entry| entry["count"].clone()).collect());
+            let Some(next) = page["nextPageToken"].as_str() else { break };
+            token = next.to_owned();
+        }
+        assert_eq!(Value::Array(pages), expected, "{query}");
+    }
+    for (path, words) in [
+        ("maps/room?limit=0", "from 1 on"),
+        ("maps/room?reverse=1", "true or false"),
+        ("maps/room?pageToken=*", "nextPageToken"),
+        ("maps/room?limit=1&wait=1s", "takes no range"),
+        ("keys/room?from=a", "not known here"),
+        ("redis/room?from=a", "not known here"),
+    ] {
+        let detail = user.read(path, &[]).await.problem(400, "INVALID_ARGUMENT");
+        assert!(detail.contains(words), "{detail}");
+    }
+}
 
 async fn entries(user: &mut User) -> Value {
     user.read("maps/ada", &[]).await.is(200).json()["entries"].take()
