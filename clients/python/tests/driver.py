@@ -187,6 +187,8 @@ async def on_map(bucket: Any, order: Order) -> object:
     view, ttl = getattr(bucket, kind)(order["key"]), duration(order.get("ttl_ms"))
     if call == "get":
         return shown(await done(view.get()))
+    if call in ("page", "pages"):
+        return await on_range(getattr(view, call), order)
     if call == "expiries":
         content = await done(view.get())
         parts = {"fields": content.fields_expire_at, "counts": content.counts_expire_at}
@@ -202,6 +204,20 @@ async def on_map(bucket: Any, order: Order) -> object:
     arguments = [order[name] for name in ("name", "amount", "value") if name in order]
     options = {"ttl": ttl} if call in ("add", "put") else {}
     return await done(getattr(view, call)(*arguments, *order.get("names", ()), **options))
+
+
+async def on_range(call: Callable[..., Any], order: Order) -> object:
+    names = {name: order[name] for name in ("prefix", "reverse", "limit") if name in order}
+    token = order.get("page_token", "").encode()
+    read = await done(call(start=order.get("from"), end=order.get("to"), page_token=token, **names))
+    if isinstance(read, driftkv.Page):
+        return {"items": items(read), "next_page_token": read.next_page_token}
+    pages: Any = [page async for page in read] if inspect.isasyncgen(read) else list(read)
+    return [items(page) for page in pages]
+
+
+def items(page: driftkv.Page[Any]) -> list[object]:
+    return [item if isinstance(item, str) else [item.name, item.value] for item in page.items]
 
 
 async def each(keys: list[str], call: Callable[[], object]) -> object:

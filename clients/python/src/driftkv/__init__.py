@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from driftkv._blocking.views import Counter, Map, Set
     from driftkv._blocking.watch import Watch
     from driftkv._maps import Count, MapContent
+    from driftkv._ranges import MapEntry, Page
     from driftkv._values import Versions
 else:
     _NAMES = {
@@ -55,6 +56,7 @@ else:
         "_blocking.views": ("Counter", "Map", "Set"),
         "_blocking.watch": ("Watch",),
         "_maps": ("Count", "MapContent"),
+        "_ranges": ("MapEntry", "Page"),
         "_values": ("Versions",),
     }
 
@@ -91,11 +93,13 @@ __all__ = [
     "InvalidArgument",
     "Map",
     "MapContent",
+    "MapEntry",
     "NoAnswer",
     "NotReady",
     "NotResponsible",
     "Options",
     "Overloaded",
+    "Page",
     "PermissionDenied",
     "QuorumNotReached",
     "ReadMode",

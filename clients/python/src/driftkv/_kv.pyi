@@ -34,6 +34,10 @@ class _RedisTypeEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_RedisType.V
     REDIS_TYPE_HASH: _RedisType.ValueType  # 2
     REDIS_TYPE_SET: _RedisType.ValueType  # 3
     """the names are the members, and the values are empty"""
+    REDIS_TYPE_LIST: _RedisType.ValueType  # 4
+    """the values are the elements in their order, and the names are empty"""
+    REDIS_TYPE_SORTED_SET: _RedisType.ValueType  # 5
+    """the names are the members in their order, and the values are their scores as text"""
 
 class RedisType(_RedisType, metaclass=_RedisTypeEnumTypeWrapper):
     """What a key of the Redis API holds. Its entries are all values, and have the expiry of the key."""
@@ -45,6 +49,10 @@ REDIS_TYPE_STRING: RedisType.ValueType  # 1
 REDIS_TYPE_HASH: RedisType.ValueType  # 2
 REDIS_TYPE_SET: RedisType.ValueType  # 3
 """the names are the members, and the values are empty"""
+REDIS_TYPE_LIST: RedisType.ValueType  # 4
+"""the values are the elements in their order, and the names are empty"""
+REDIS_TYPE_SORTED_SET: RedisType.ValueType  # 5
+"""the names are the members in their order, and the values are their scores as text"""
 Global___RedisType: _TypeAlias = RedisType  # noqa: Y015
 
 class _ReadMode:
@@ -434,6 +442,7 @@ class ListRequest(_message.Message):
     REPLY_BYTES_MAX_FIELD_NUMBER: _builtins.int
     WITH_MAPS_FIELD_NUMBER: _builtins.int
     WITH_REDIS_FIELD_NUMBER: _builtins.int
+    WITH_REDIS_COLLECTIONS_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     """empty: "default" """
     all_buckets: _builtins.bool
@@ -462,6 +471,8 @@ class ListRequest(_message.Message):
     """
     with_redis: _builtins.bool
     """The same for the keys of the Redis API."""
+    with_redis_collections: _builtins.bool
+    """The same for those of them that are lists or sorted sets."""
     def __init__(
         self,
         *,
@@ -476,10 +487,11 @@ class ListRequest(_message.Message):
         reply_bytes_max: _builtins.int = ...,
         with_maps: _builtins.bool = ...,
         with_redis: _builtins.bool = ...,
+        with_redis_collections: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["all_buckets", b"all_buckets", "bucket", b"bucket", "limit", b"limit", "page_token", b"page_token", "prefix", b"prefix", "r", b"r", "reply_bytes_max", b"reply_bytes_max", "this_node_only", b"this_node_only", "with_maps", b"with_maps", "with_redis", b"with_redis", "with_values", b"with_values"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["all_buckets", b"all_buckets", "bucket", b"bucket", "limit", b"limit", "page_token", b"page_token", "prefix", b"prefix", "r", b"r", "reply_bytes_max", b"reply_bytes_max", "this_node_only", b"this_node_only", "with_maps", b"with_maps", "with_redis", b"with_redis", "with_redis_collections", b"with_redis_collections", "with_values", b"with_values"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -602,6 +614,10 @@ class GetRequest(_message.Message):
     REPLY_BYTES_MAX_FIELD_NUMBER: _builtins.int
     MAX_AGE_MS_FIELD_NUMBER: _builtins.int
     IS_REDIS_FIELD_NUMBER: _builtins.int
+    FROM_FIELD_NUMBER: _builtins.int
+    TO_FIELD_NUMBER: _builtins.int
+    REVERSE_FIELD_NUMBER: _builtins.int
+    LIMIT_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     """empty: "default" """
     key: _builtins.bytes
@@ -616,6 +632,12 @@ class GetRequest(_message.Message):
     """
     is_redis: _builtins.bool
     """GetMap reads the key of the Redis API instead of the map. Other calls refuse this."""
+    to: _builtins.bytes
+    """only the names below this one; empty: up to the highest"""
+    reverse: _builtins.bool
+    """the highest names come first; `from` is still the low end"""
+    limit: _builtins.int
+    """the most names of the reply; a field and a counter of one name count once; 0: no limit"""
     @_builtins.property
     def options(self) -> Global___Options: ...
     def __init__(
@@ -628,10 +650,13 @@ class GetRequest(_message.Message):
         reply_bytes_max: _builtins.int = ...,
         max_age_ms: _builtins.int = ...,
         is_redis: _builtins.bool = ...,
+        to: _builtins.bytes = ...,
+        reverse: _builtins.bool = ...,
+        limit: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["options", b"options"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bucket", b"bucket", "is_redis", b"is_redis", "key", b"key", "max_age_ms", b"max_age_ms", "mode", b"mode", "options", b"options", "reply_bytes_max", b"reply_bytes_max"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bucket", b"bucket", "from", b"from", "is_redis", b"is_redis", "key", b"key", "limit", b"limit", "max_age_ms", b"max_age_ms", "mode", b"mode", "options", b"options", "reply_bytes_max", b"reply_bytes_max", "reverse", b"reverse", "to", b"to"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1183,6 +1208,7 @@ class MapReply(_message.Message):
     NODES_FIELD_NUMBER: _builtins.int
     REDIS_TYPE_FIELD_NUMBER: _builtins.int
     WAS_KEPT_FIELD_NUMBER: _builtins.int
+    NEXT_FIELD_NUMBER: _builtins.int
     was_applied: _builtins.bool
     """an earlier attempt of this update had already been applied"""
     request_id: _builtins.bytes
@@ -1193,10 +1219,14 @@ class MapReply(_message.Message):
     """of a Redis key that was read"""
     was_kept: _builtins.bool
     """a RedisImport has left a key as it was"""
+    next: _builtins.bytes
+    """Set if `limit` has left out names of the range. To get them, repeat the request with this as `from`, or with
+    `reverse` as `to`. Empty: this was the last page.
+    """
     @_builtins.property
     def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___Entry]:
-        """In the order of their names. An update returns only the counters that it added to. Without a leader, these
-        counts may lack concurrent increments.
+        """In the order of their names, which descends with `reverse`. An update returns only the counters that it added to.
+        Without a leader, these counts may lack concurrent increments.
         """
 
     @_builtins.property
@@ -1221,10 +1251,11 @@ class MapReply(_message.Message):
         nodes: _abc.Iterable[_builtins.int] | None = ...,
         redis_type: Global___RedisType.ValueType = ...,
         was_kept: _builtins.bool = ...,
+        next: _builtins.bytes = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "entries", b"entries", "layout_version", b"layout_version", "nodes", b"nodes", "redis_type", b"redis_type", "request_id", b"request_id", "was_applied", b"was_applied", "was_kept", b"was_kept"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "entries", b"entries", "layout_version", b"layout_version", "next", b"next", "nodes", b"nodes", "redis_type", b"redis_type", "request_id", b"request_id", "was_applied", b"was_applied", "was_kept", b"was_kept"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

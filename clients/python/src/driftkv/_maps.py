@@ -63,9 +63,12 @@ def members_of(content: MapContent) -> set[str]:
 
 
 def get(scope: Scope, key: bytes) -> Steps[MapContent]:
+    return content_of((yield from read(scope, get_request(scope, key))))
+
+
+def read(scope: Scope, request: kv.GetRequest) -> Steps[kv.MapReply]:
     is_eventual = scope.settings.mode == kv.READ_MODE_EVENTUAL
-    route = _route(scope, key, is_eventual)
-    return content_of((yield from send(scope, "GetMap", get_request(scope, key), route)))
+    return send(scope, "GetMap", request, _route(scope, request.key, is_eventual))
 
 
 def change(

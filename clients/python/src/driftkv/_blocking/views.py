@@ -5,15 +5,16 @@ Not here: any rule. Each method hands the steps of its call to the transport.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from driftkv import _maps, _watch
+from driftkv import _maps, _ranges, _watch
 from driftkv._arguments import Data, Options, Ttl, encode
 from driftkv._blocking.watch import Watch
 from driftkv._cluster import Scope
 from driftkv._maps import Count, MapContent
+from driftkv._ranges import MapEntry, Page
 from driftkv._transport import Transport
 
 if TYPE_CHECKING:
@@ -47,6 +48,43 @@ class Map(_View):
     def get(self, **options: Unpack[Options]) -> MapContent:
         """Returns the fields, the counts and their expiries. A map that is absent has none."""
         return self._read(options)
+
+    def page(
+        self,
+        *,
+        start: Data | None = None,
+        end: Data | None = None,
+        prefix: Data | None = None,
+        reverse: bool = False,
+        limit: int | None = None,
+        page_token: bytes | None = None,
+        **options: Unpack[Options],
+    ) -> Page[MapEntry]:
+        """Returns up to `limit` names from `start` on and below `end`, in the order of their bytes.
+
+        `reverse` begins with the highest name. For the next page, repeat the call with the
+        `next_page_token` of this one as `page_token`.
+        """
+        names = _ranges.Range(start, end, prefix, reverse, limit, page_token)
+        scope = self._scope.using(options)
+        return self._transport.run(names.next_page(scope, self._key, _ranges.entries_of))
+
+    def pages(
+        self,
+        *,
+        start: Data | None = None,
+        end: Data | None = None,
+        prefix: Data | None = None,
+        reverse: bool = False,
+        limit: int | None = None,
+        page_token: bytes | None = None,
+        **options: Unpack[Options],
+    ) -> Iterator[Page[MapEntry]]:
+        """Yields what `page` returns, and then each further page when it is needed."""
+        names = _ranges.Range(start, end, prefix, reverse, limit, page_token)
+        scope = self._scope.using(options)
+        while names.has_more:
+            yield self._transport.run(names.next_page(scope, self._key, _ranges.entries_of))
 
     def watch(self, **options: Unpack[Options]) -> Watch[MapContent]:
         """Yields what `get` returns, at once and after each change."""
@@ -131,6 +169,39 @@ class Set(_View):
     def get_with_expiry(self, **options: Unpack[Options]) -> dict[str, datetime | None]:
         """Returns the members, each with the time when it expires; `None` is never."""
         return (self._read(options)).fields_expire_at
+
+    def page(
+        self,
+        *,
+        start: Data | None = None,
+        end: Data | None = None,
+        prefix: Data | None = None,
+        reverse: bool = False,
+        limit: int | None = None,
+        page_token: bytes | None = None,
+        **options: Unpack[Options],
+    ) -> Page[str]:
+        """Returns one page of a range of the members, as `Map.page` does for names."""
+        names = _ranges.Range(start, end, prefix, reverse, limit, page_token)
+        scope = self._scope.using(options)
+        return self._transport.run(names.next_page(scope, self._key, _ranges.members_of))
+
+    def pages(
+        self,
+        *,
+        start: Data | None = None,
+        end: Data | None = None,
+        prefix: Data | None = None,
+        reverse: bool = False,
+        limit: int | None = None,
+        page_token: bytes | None = None,
+        **options: Unpack[Options],
+    ) -> Iterator[Page[str]]:
+        """Yields what `page` returns, and then each further page when it is needed."""
+        names = _ranges.Range(start, end, prefix, reverse, limit, page_token)
+        scope = self._scope.using(options)
+        while names.has_more:
+            yield self._transport.run(names.next_page(scope, self._key, _ranges.members_of))
 
     def watch(self, **options: Unpack[Options]) -> Watch[set[str]]:
         """Yields what `get` returns, at once and after each change."""
