@@ -186,6 +186,28 @@
     - {op: map_put, key: timed, name: endless, value: b}
     - {op: map_expiries, key: timed, mode: monotonic, ok: {fields: {both: in 1 h, endless: 0}, counts: {both: in 3 h}}}
 
+- name: ranges_of_names_come_in_order_and_in_pages
+  steps:
+    - {op: map_change, key: m, put: {"": e, a1: p, a2: q, b: r, é: s}, ok: {}}
+    - {op: map_add, key: m, name: a2, amount: 7, ok: 7}
+    # The field and the counter of a name count once, and stay together.
+    - {op: map_page, key: m, mode: monotonic, from: a, limit: 2, ok: {items: [[a1, p], [a2, q], [a2, 7]], next_page_token: b}}
+    - {op: map_page, key: m, mode: monotonic, from: a, limit: 2, page_token: b, ok: {items: [[b, r], [é, s]], next_page_token: null}}
+    - {op: map_page, key: m, mode: monotonic, from: a1, to: a2, ok: {items: [[a1, p]], next_page_token: null}}
+    - {op: map_page, key: m, mode: monotonic, from: b, to: a, ok: {items: [], next_page_token: null}}
+    - op: map_pages
+      key: m
+      mode: monotonic
+      reverse: true
+      limit: 2
+      ok: [[[é, s], [b, r]], [[a2, q], [a2, 7], [a1, p]], [["", e]]]
+    - {op: map_pages, key: m, mode: monotonic, prefix: a, limit: 1, ok: [[[a1, p]], [[a2, q], [a2, 7]]]}
+    - {op: map_pages, key: none, limit: 1, ok: [[]]}
+    - {op: set_add, key: s, names: [a1, a2, a3, b]}
+    - {op: set_page, key: s, mode: monotonic, prefix: a, reverse: true, limit: 2, ok: {items: [a3, a2], next_page_token: a2}}
+    - {op: set_page, key: s, mode: monotonic, prefix: a, reverse: true, page_token: a2, ok: {items: [a1], next_page_token: null}}
+    - {op: set_pages, key: s, mode: monotonic, prefix: a, from: a2, to: z, limit: 1, ok: [[a2], [a3]]}
+
 - name: many_keys_in_one_call_and_listings_over_pages
   steps:
     - op: put_many

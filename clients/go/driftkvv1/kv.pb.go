@@ -31,6 +31,8 @@ const (
 	RedisType_REDIS_TYPE_STRING      RedisType = 1 // one entry with the empty name
 	RedisType_REDIS_TYPE_HASH        RedisType = 2
 	RedisType_REDIS_TYPE_SET         RedisType = 3 // the names are the members, and the values are empty
+	RedisType_REDIS_TYPE_LIST        RedisType = 4 // the values are the elements in their order, and the names are empty
+	RedisType_REDIS_TYPE_SORTED_SET  RedisType = 5 // the names are the members in their order, and the values are their scores as text
 )
 
 // Enum value maps for RedisType.
@@ -40,12 +42,16 @@ var (
 		1: "REDIS_TYPE_STRING",
 		2: "REDIS_TYPE_HASH",
 		3: "REDIS_TYPE_SET",
+		4: "REDIS_TYPE_LIST",
+		5: "REDIS_TYPE_SORTED_SET",
 	}
 	RedisType_value = map[string]int32{
 		"REDIS_TYPE_UNSPECIFIED": 0,
 		"REDIS_TYPE_STRING":      1,
 		"REDIS_TYPE_HASH":        2,
 		"REDIS_TYPE_SET":         3,
+		"REDIS_TYPE_LIST":        4,
+		"REDIS_TYPE_SORTED_SET":  5,
 	}
 )
 
@@ -708,9 +714,11 @@ type ListRequest struct {
 	// would have to leave out, so that an old program cannot take half of the data for all of it.
 	WithMaps bool `protobuf:"varint,10,opt,name=with_maps,json=withMaps,proto3" json:"with_maps,omitempty"`
 	// The same for the keys of the Redis API.
-	WithRedis     bool `protobuf:"varint,11,opt,name=with_redis,json=withRedis,proto3" json:"with_redis,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WithRedis bool `protobuf:"varint,11,opt,name=with_redis,json=withRedis,proto3" json:"with_redis,omitempty"`
+	// The same for those of them that are lists or sorted sets.
+	WithRedisCollections bool `protobuf:"varint,12,opt,name=with_redis_collections,json=withRedisCollections,proto3" json:"with_redis_collections,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *ListRequest) Reset() {
@@ -816,6 +824,13 @@ func (x *ListRequest) GetWithMaps() bool {
 func (x *ListRequest) GetWithRedis() bool {
 	if x != nil {
 		return x.WithRedis
+	}
+	return false
+}
+
+func (x *ListRequest) GetWithRedisCollections() bool {
+	if x != nil {
+		return x.WithRedisCollections
 	}
 	return false
 }
@@ -1047,7 +1062,13 @@ type GetRequest struct {
 	// TOO_OLD. 0: no limit.
 	MaxAgeMs uint32 `protobuf:"varint,6,opt,name=max_age_ms,json=maxAgeMs,proto3" json:"max_age_ms,omitempty"`
 	// GetMap reads the key of the Redis API instead of the map. Other calls refuse this.
-	IsRedis       bool `protobuf:"varint,7,opt,name=is_redis,json=isRedis,proto3" json:"is_redis,omitempty"`
+	IsRedis bool `protobuf:"varint,7,opt,name=is_redis,json=isRedis,proto3" json:"is_redis,omitempty"`
+	// GetMap returns only the names from this one on, in the order of their bytes. Empty: from the lowest. Get, Watch
+	// and `is_redis` refuse this field and the next three.
+	From          []byte `protobuf:"bytes,8,opt,name=from,proto3" json:"from,omitempty"`
+	To            []byte `protobuf:"bytes,9,opt,name=to,proto3" json:"to,omitempty"`             // only the names below this one; empty: up to the highest
+	Reverse       bool   `protobuf:"varint,10,opt,name=reverse,proto3" json:"reverse,omitempty"` // the highest names come first; `from` is still the low end
+	Limit         uint32 `protobuf:"varint,11,opt,name=limit,proto3" json:"limit,omitempty"`     // the most names of the reply; a field and a counter of one name count once; 0: no limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1129,6 +1150,34 @@ func (x *GetRequest) GetIsRedis() bool {
 		return x.IsRedis
 	}
 	return false
+}
+
+func (x *GetRequest) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *GetRequest) GetTo() []byte {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *GetRequest) GetReverse() bool {
+	if x != nil {
+		return x.Reverse
+	}
+	return false
+}
+
+func (x *GetRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
 }
 
 type Sibling struct {
@@ -2282,8 +2331,8 @@ func (*Entry_Count) isEntry_What() {}
 
 type MapReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of their names. An update returns only the counters that it added to. Without a leader, these
-	// counts may lack concurrent increments.
+	// In the order of their names, which descends with `reverse`. An update returns only the counters that it added to.
+	// Without a leader, these counts may lack concurrent increments.
 	Entries       []*Entry  `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
 	Achieved      *Achieved `protobuf:"bytes,2,opt,name=achieved,proto3" json:"achieved,omitempty"`
 	By            *Answerer `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`                                                           // missing in leaderless clusters
@@ -2293,6 +2342,9 @@ type MapReply struct {
 	Nodes         []uint64  `protobuf:"fixed64,7,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`                                            // as in GetReply
 	RedisType     RedisType `protobuf:"varint,8,opt,name=redis_type,json=redisType,proto3,enum=driftkv.v1.RedisType" json:"redis_type,omitempty"` // of a Redis key that was read
 	WasKept       bool      `protobuf:"varint,9,opt,name=was_kept,json=wasKept,proto3" json:"was_kept,omitempty"`                                 // a RedisImport has left a key as it was
+	// Set if `limit` has left out names of the range. To get them, repeat the request with this as `from`, or with
+	// `reverse` as `to`. Empty: this was the last page.
+	Next          []byte `protobuf:"bytes,10,opt,name=next,proto3" json:"next,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2388,6 +2440,13 @@ func (x *MapReply) GetWasKept() bool {
 		return x.WasKept
 	}
 	return false
+}
+
+func (x *MapReply) GetNext() []byte {
+	if x != nil {
+		return x.Next
+	}
+	return nil
 }
 
 type SessionRequest struct {
@@ -2803,7 +2862,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\bRingNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\"\xcc\x02\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\"\x82\x03\n" +
 	"\vListRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x1f\n" +
 	"\vall_buckets\x18\x02 \x01(\bR\n" +
@@ -2820,7 +2879,8 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\twith_maps\x18\n" +
 	" \x01(\bR\bwithMaps\x12\x1d\n" +
 	"\n" +
-	"with_redis\x18\v \x01(\bR\twithRedis\"^\n" +
+	"with_redis\x18\v \x01(\bR\twithRedis\x124\n" +
+	"\x16with_redis_collections\x18\f \x01(\bR\x14withRedisCollections\"^\n" +
 	"\tListReply\x12)\n" +
 	"\x04keys\x18\x01 \x03(\v2\x15.driftkv.v1.ListedKeyR\x04keys\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\fR\rnextPageToken\"\x86\x02\n" +
@@ -2838,7 +2898,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x01r\x18\x01 \x01(\rR\x01r\x12\f\n" +
 	"\x01w\x18\x02 \x01(\rR\x01w\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x03 \x01(\rR\ttimeoutMs\"\xf0\x01\n" +
+	"timeout_ms\x18\x03 \x01(\rR\ttimeoutMs\"\xc4\x02\n" +
 	"\n" +
 	"GetRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
@@ -2848,7 +2908,12 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x0freply_bytes_max\x18\x05 \x01(\rR\rreplyBytesMax\x12\x1c\n" +
 	"\n" +
 	"max_age_ms\x18\x06 \x01(\rR\bmaxAgeMs\x12\x19\n" +
-	"\bis_redis\x18\a \x01(\bR\aisRedis\"b\n" +
+	"\bis_redis\x18\a \x01(\bR\aisRedis\x12\x12\n" +
+	"\x04from\x18\b \x01(\fR\x04from\x12\x0e\n" +
+	"\x02to\x18\t \x01(\fR\x02to\x12\x18\n" +
+	"\areverse\x18\n" +
+	" \x01(\bR\areverse\x12\x14\n" +
+	"\x05limit\x18\v \x01(\rR\x05limit\"b\n" +
 	"\aSibling\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x1d\n" +
 	"\n" +
@@ -2951,7 +3016,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fH\x00R\x05value\x12\x16\n" +
 	"\x05count\x18\x03 \x01(\x12H\x00R\x05count\x12\"\n" +
 	"\rexpires_at_ms\x18\x04 \x01(\x04R\vexpiresAtMsB\x06\n" +
-	"\x04what\"\xdd\x02\n" +
+	"\x04what\"\xf1\x02\n" +
 	"\bMapReply\x12+\n" +
 	"\aentries\x18\x01 \x03(\v2\x11.driftkv.v1.EntryR\aentries\x120\n" +
 	"\bachieved\x18\x02 \x01(\v2\x14.driftkv.v1.AchievedR\bachieved\x12$\n" +
@@ -2964,7 +3029,9 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x05nodes\x18\a \x03(\x06R\x05nodes\x124\n" +
 	"\n" +
 	"redis_type\x18\b \x01(\x0e2\x15.driftkv.v1.RedisTypeR\tredisType\x12\x19\n" +
-	"\bwas_kept\x18\t \x01(\bR\awasKept\"\xd8\x02\n" +
+	"\bwas_kept\x18\t \x01(\bR\awasKept\x12\x12\n" +
+	"\x04next\x18\n" +
+	" \x01(\fR\x04next\"\xd8\x02\n" +
 	"\x0eSessionRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x03get\x18\x02 \x01(\v2\x16.driftkv.v1.GetRequestH\x00R\x03get\x12*\n" +
@@ -2989,12 +3056,14 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x03got\x18\x04 \x01(\rR\x03got\x12#\n" +
 	"\rmaybe_applied\x18\x05 \x01(\bR\fmaybeApplied\x12\x1c\n" +
 	"\tprimaries\x18\x06 \x01(\rR\tprimaries\x12\x1c\n" +
-	"\tfallbacks\x18\a \x01(\rR\tfallbacks*g\n" +
+	"\tfallbacks\x18\a \x01(\rR\tfallbacks*\x97\x01\n" +
 	"\tRedisType\x12\x1a\n" +
 	"\x16REDIS_TYPE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11REDIS_TYPE_STRING\x10\x01\x12\x13\n" +
 	"\x0fREDIS_TYPE_HASH\x10\x02\x12\x12\n" +
-	"\x0eREDIS_TYPE_SET\x10\x03*W\n" +
+	"\x0eREDIS_TYPE_SET\x10\x03\x12\x13\n" +
+	"\x0fREDIS_TYPE_LIST\x10\x04\x12\x19\n" +
+	"\x15REDIS_TYPE_SORTED_SET\x10\x05*W\n" +
 	"\bReadMode\x12\x16\n" +
 	"\x12READ_MODE_EVENTUAL\x10\x00\x12\x17\n" +
 	"\x13READ_MODE_MONOTONIC\x10\x01\x12\x1a\n" +

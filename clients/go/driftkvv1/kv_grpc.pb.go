@@ -57,7 +57,8 @@ type KvClient interface {
 	// Changes the fields and counters of a map, all together. It needs no context. It reads R replicas, and returns
 	// after W have the change on disk. A map and a value of the same key have nothing to do with each other.
 	Update(ctx context.Context, in *UpdateRequest, opts ...grpc.CallOption) (*MapReply, error)
-	// Reads a map from R replicas. One that does not exist has no entries.
+	// Reads a map from R replicas. One that does not exist has no entries. `from`, `to`, `reverse` and `limit` choose a
+	// range of its names. Nodes before 0.5.0 ignore them and return the whole map, so apply them to the reply again.
 	GetMap(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*MapReply, error)
 	// Says which nodes own which keys, so that a client can save the step from any node to an owner. Every
 	// user may ask. A client that ignores the ring, or has an old one, gets the same answers.
@@ -193,7 +194,8 @@ type KvServer interface {
 	// Changes the fields and counters of a map, all together. It needs no context. It reads R replicas, and returns
 	// after W have the change on disk. A map and a value of the same key have nothing to do with each other.
 	Update(context.Context, *UpdateRequest) (*MapReply, error)
-	// Reads a map from R replicas. One that does not exist has no entries.
+	// Reads a map from R replicas. One that does not exist has no entries. `from`, `to`, `reverse` and `limit` choose a
+	// range of its names. Nodes before 0.5.0 ignore them and return the whole map, so apply them to the reply again.
 	GetMap(context.Context, *GetRequest) (*MapReply, error)
 	// Says which nodes own which keys, so that a client can save the step from any node to an owner. Every
 	// user may ask. A client that ignores the ring, or has an old one, gets the same answers.

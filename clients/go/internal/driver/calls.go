@@ -94,6 +94,23 @@ func callOnMap(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
 		members, err := b.Set(c.Key, options...).Members(ctx)
 		return append([]string{}, members...), err
 	}
+	return callOnRange(ctx, b, c)
+}
+
+func callOnRange(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
+	names := driftkv.Range{From: c.From, To: c.To, Prefix: c.Prefix, Reverse: c.Reverse, Limit: c.Limit, PageToken: c.PageToken}
+	switch c.Op {
+	case "map_page":
+		page, err := b.Map(c.Key, c.options()...).Page(ctx, names)
+		return pageObject(page), err
+	case "set_page":
+		page, err := b.Set(c.Key, c.options()...).Page(ctx, names)
+		return pageObject(page), err
+	case "map_pages":
+		return collectPages(b.Map(c.Key, c.options()...).Pages(ctx, names))
+	case "set_pages":
+		return collectPages(b.Set(c.Key, c.options()...).Pages(ctx, names))
+	}
 	return nil, fmt.Errorf("there is no call %q", c.Op)
 }
 
@@ -131,6 +148,35 @@ func collect(keys iter.Seq2[string, error]) (any, error) {
 		all = append(all, key)
 	}
 	return all, nil
+}
+
+func collectPages[T any](pages iter.Seq2[driftkv.Page[T], error]) (any, error) {
+	var all []any
+	for page, err := range pages {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, pageObject(page)["items"])
+	}
+	return all, nil
+}
+
+func pageObject[T any](page driftkv.Page[T]) object {
+	all := []any{}
+	for _, item := range page.Items {
+		switch entry, isEntry := any(item).(driftkv.Entry); {
+		case !isEntry:
+			all = append(all, item)
+		case entry.Value == nil:
+			all = append(all, []any{entry.Name, entry.Count})
+		default:
+			all = append(all, []any{entry.Name, text(entry.Value)})
+		}
+	}
+	if page.NextPageToken == "" {
+		return object{"items": all, "next_page_token": nil}
+	}
+	return object{"items": all, "next_page_token": page.NextPageToken}
 }
 
 func items(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {

@@ -42,6 +42,11 @@ type command struct {
 	Put                 map[string]string
 	Add                 map[string]int64
 
+	From, To  string
+	Reverse   bool
+	Limit     int
+	PageToken string `json:"page_token"`
+
 	ID     string
 	WaitMs int64 `json:"wait_ms"`
 	Latest bool
