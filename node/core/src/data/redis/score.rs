@@ -12,9 +12,14 @@ use super::Frame;
 pub(super) struct Score(f64);
 
 impl Score {
-    /// NaN counts as zero, as in the unions of Valkey.
+    /// A score that is stored or compared. Its zero has no sign.
     pub(super) fn new(number: f64) -> Score {
-        Score(if number.is_nan() || number == 0.0 { 0.0 } else { number })
+        Score::computed(if number == 0.0 { 0.0 } else { number })
+    }
+
+    /// The score in a union or an intersection. As in Valkey, NaN counts as zero, and a zero keeps its sign.
+    pub(super) fn computed(number: f64) -> Score {
+        Score(if number.is_nan() { 0.0 } else { number })
     }
 
     /// The score in a field.

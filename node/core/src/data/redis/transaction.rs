@@ -216,6 +216,7 @@ fn call_from_script(draft: &mut Draft, context: Context, key: Option<&Bytes>, mu
             None => command.call(words),
         },
         (None, b"PING", true) => return Frame::Status("PONG".into()),
+        (None, b"PING", false) if words.len() == 1 => return Frame::Bulk(words.remove(0)),
         (None, b"PUBLISH", _) => return publish(draft, context, words),
         (None, b"TIME", true) => {
             let parts = [draft.wall_ms / 1_000, draft.wall_ms % 1_000 * 1_000];

@@ -74,8 +74,9 @@ impl Algebra {
         if kind_of(self.command) == Type::Set {
             return Frame::Set(bulks(members.keys()));
         }
-        let mut scored = Vec::from_iter(members.into_iter().map(|(name, score)| (Score::new(score), name)));
-        scored.sort_unstable();
+        let mut scored = Vec::from_iter(members.into_iter().map(|(name, score)| (Score::computed(score), name)));
+        // The sort is stable, so members with equal scores stay in the order of their names.
+        scored.sort_by_key(|(score, _)| Score::new(score.number()));
         members_reply(scored.iter(), options.has_scores)
     }
 
@@ -88,7 +89,7 @@ impl Algebra {
         for (index, (members, weight)) in weighted.into_iter().enumerate() {
             if index == 0 || is_union {
                 for (name, score) in members {
-                    let score = Score::new(score * weight).number();
+                    let score = Score::computed(score * weight).number();
                     result.entry(name).and_modify(|old| *old = (options.aggregate)(*old, score)).or_insert(score);
                 }
                 continue;
@@ -105,7 +106,7 @@ impl Algebra {
 
 impl Options {
     fn parse(command: &str, key_count: usize, mut words: &[Bytes]) -> Result<Options, Frame> {
-        let sum = |a: f64, b: f64| Score::new(a + b).number();
+        let sum = |a: f64, b: f64| Score::computed(a + b).number();
         let mut options =
             Options { weights: vec![1.0; key_count], aggregate: sum, has_scores: false, limit: usize::MAX };
         let (counts, aggregates) = (command.ends_with("CARD"), matches!(command, "ZINTER" | "ZUNION"));
@@ -119,8 +120,8 @@ impl Options {
                 ([how, rest @ ..], _) if aggregates && is(word, "AGGREGATE") => {
                     options.aggregate = match &how.to_ascii_uppercase()[..] {
                         b"SUM" => sum,
-                        b"MIN" => f64::min,
-                        b"MAX" => f64::max,
+                        b"MIN" => |old, new| if new < old { new } else { old },
+                        b"MAX" => |old, new| if new > old { new } else { old },
                         _ => return Err(Frame::syntax_error()),
                     };
                     rest
