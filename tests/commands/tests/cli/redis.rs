@@ -19,7 +19,7 @@ const DATABASES: &str = "  redis:
     errorCodes: true
     databases:
     - {number: 0, bucket: r, allow: [Counters]}
-    - {number: 1, bucket: copy, allow: [Counters]}
+    - {number: 1, bucket: copy, allow: [Counters, Conditions]}
 ";
 
 /// Sends commands to one node, each with its words apart by spaces, and returns the last reply.
@@ -62,6 +62,7 @@ fn try_all(mode: &str) {
     listed_counted_and_deleted(&up);
     refusals_are_shown(&up);
     decimal_counts_are_copied_and_inspected(&up, mode);
+    lists_and_sorted_sets_are_copied_and_inspected(&up);
 }
 
 #[test]
@@ -174,4 +175,26 @@ fn decimal_counts_are_copied_and_inspected(up: &Up, mode: &str) {
     assert_eq!(send(up, 1, &["SELECT 1", "INCRBYFLOAT spend 0.7", "INCR spend"]), Reply::Integer(4));
     let parts: &[&str] = if mode == "Leader" { &[" 2.3\n"] } else { &[" 2.3\n", " +2\n", "fraction ", " 0.3\n"] };
     run(up, "inspect -b r spend --redis").ended(0).shows(parts);
+}
+
+fn lists_and_sorted_sets_are_copied_and_inspected(up: &Up) {
+    const LINES: &str = r#"{"bucket":"r","key":"board","redis":{"entries":[{"name":"z","value":"-inf"},{"name":"a","value":"2.5"}],"type":"zset"}}
+{"bucket":"r","key":"chat","redis":{"entries":[{"value":"b"},{"value":"a"},{"value":"b"}],"type":"list"}}
+"#;
+    let commands = ["DEL spend", "RPUSH chat a b", "LPUSH chat b", "ZADD board 2.5 a -inf z"];
+    assert_eq!(send(up, 0, &commands), Reply::Integer(2));
+    for key in ["chat", "board"] {
+        assert_eq!(send(up, 1, &["SELECT 0", &format!("PEXPIREAT {key} 4102444800000")]), Reply::Integer(1));
+    }
+    let exported = sorted(run(up, "export -b r"));
+    assert_eq!(exported.replace(r#""expiresAtMs":4102444800000,"#, ""), LINES);
+    import(up, &exported, &["--into", "copy"]).ended(0).shows(&["2 written"]);
+    import(up, &exported, &["--into", "copy"]).ended(0).shows(&["2 there before"]);
+    assert_eq!(send(up, 2, &["SELECT 1", "RPUSH chat c", "LPOP chat 9"]).to_string(), "[b, a, b, c]");
+    assert_eq!(send(up, 2, &["SELECT 1", "ZRANGE board 0 -1"]).to_string(), "[z, a]");
+    assert_eq!(out(up, "redis get -b r chat"), "b\na\nb\n");
+    run(up, "redis get -b r board").ended(0).shows(&["-inf", "2.5"]);
+    run(up, "inspect -b r chat --redis").ended(0).shows(&["type       list\n"]);
+    run(up, "inspect -b r board --redis").ended(0).shows(&["a = 2.5"]);
+    assert_eq!(sorted(run(up, "keys -b r")), "board\t(redis)\nchat\t(redis)\n");
 }

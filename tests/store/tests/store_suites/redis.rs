@@ -1,6 +1,7 @@
 //! The Redis API on real nodes. `make test-clients` runs real applications against it, and compares it with Valkey.
 //! It starts `driftkv-node` processes on loopback. Run it with `make test T=redis`.
 
+mod collections;
 mod order;
 mod protocol;
 pub mod pubsub;

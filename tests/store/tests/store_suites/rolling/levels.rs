@@ -1,4 +1,4 @@
-//! Keeps real nodes and regions of release 0.4.0 away from the fractions that they would destroy, and from nothing else.
+//! Keeps real nodes and regions of release 0.4.0 away from the fractions and types that they would destroy, and from nothing else.
 
 use driftkv_client::{GetOptions, PutOptions};
 use driftkv_harness::binaries;
@@ -8,7 +8,7 @@ use driftkv_harness::resp::Connection;
 
 use super::{old, released, run, start_as, upgrade_node};
 
-const DATABASE: &str = "0,bucket=redis,allow=Counters+PerRegion";
+const DATABASE: &str = "0,bucket=redis,allow=Counters+Conditions+PerRegion";
 const ADD: [&str; 3] = ["INCRBYFLOAT", "price", "0.5"];
 const GET: [&str; 2] = ["GET", "price"];
 
@@ -133,4 +133,45 @@ async fn a_member_that_goes_back_after_a_fraction_is_refused_until_it_is_upgrade
     replies(&cluster, &GET, "1").await;
     cluster.replicas_identical().await;
     cannot_go_back(&mut cluster, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of release 0.4.0: make test T=rolling"]
+async fn lists_and_sorted_sets_wait_for_the_last_older_member_and_then_end_the_way_back() {
+    for shape in [Shape::of(3), Shape::led(3)] {
+        let mut cluster = Cluster::start(old(shape.with_redis(&[DATABASE]))).await;
+        for node in 0..2 {
+            upgrade_node(&mut cluster, node).await;
+        }
+        replies(&cluster, &["EXISTS", "jobs"], "0").await;
+        for words in [&["RPUSH", "jobs", "a"][..], &["ZADD", "board", "1", "a"]] {
+            let refusal = ask(&cluster, words).await;
+            assert!(refusal.contains("older release"), "{refusal}");
+        }
+        upgrade_node(&mut cluster, 2).await;
+        status_says(&cluster, "release 0.4.0 can still open this data").await;
+        replies(&cluster, &["ZADD", "board", "1", "a"], "1").await;
+        assert_eq!(ask(&cluster, &["RPUSH", "jobs", "a"]).await, "1");
+        cluster.replicas_identical().await;
+        cannot_go_back(&mut cluster, 2).await;
+        replies(&cluster, &["LRANGE", "jobs", "0", "-1"], "[a]").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of release 0.4.0: make test T=rolling"]
+async fn lists_wait_for_an_older_region_and_the_status_warns_of_their_pops() {
+    let (eu, mut us) = (Cluster::start(alone()).await, Cluster::start(old(alone())).await);
+    let _link = Link::declare([&eu, &us], "redis").await;
+    delivered([&eu, &us]).await;
+    let push = ["RPUSH", "jobs", "a", "b"];
+    let refusal = ask(&eu, &push).await;
+    assert!(refusal.contains("the region us runs an older release"), "{refusal}");
+    upgrade_node(&mut us, 0).await;
+    replies(&eu, &push, "2").await;
+    replies(&us, &["LRANGE", "jobs", "0", "-1"], "[a, b]").await;
+    assert!(!run(&binaries::program("driftkv"), &us, &["status"]).contains("pop"));
+    assert_eq!(ask(&us, &["LPOP", "jobs"]).await, "a");
+    status_says(&us, "pop").await;
+    replies(&eu, &["LRANGE", "jobs", "0", "-1"], "[b]").await;
 }
