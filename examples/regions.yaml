@@ -22,7 +22,7 @@ spec:
     databases:
     # Counters add up across regions, but conditions and scripts see only their own. PerRegion accepts that.
     - {number: 0, bucket: redis, allow: [Counters, Conditions, Scripts, ManyKeys, PerRegion]}
-    # Each region could grant the same lock, so locks belong in a database that is not shared.
+    # Each region could grant the same lock or pop the same job, so locks and queues belong in a database that is not shared.
     - {number: 1, bucket: locks, allow: [Conditions, Scripts]}
   allowFaults: true             # lets `driftkv chaos` slow down or cut the link; leave it off where data matters
 ---

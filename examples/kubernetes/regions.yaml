@@ -21,7 +21,7 @@ spec:
     errorCodes: true
     databases:
     - {number: 0, bucket: sessions, allow: [Counters, Conditions, Scripts, ManyKeys, PerRegion]}
-    - {number: 1, bucket: locks, allow: [Conditions, Scripts]}    # a lock holds in one region only
+    - {number: 1, bucket: locks, allow: [Conditions, Scripts]}    # locks and queues work in one region only
 ---
 # kv.eu.example.com leads here, and only America may call. The Service `demo` stays inside Kubernetes, because it also
 # has the Redis port, which the other region does not need.

@@ -38,7 +38,7 @@ pub enum MapsCommand<C: ClapArgs> {
 
 #[derive(Debug, Subcommand)]
 pub enum RedisCommand<C: ClapArgs> {
-    /// Print a string, a hash or a set
+    /// Print a Redis key of any type
     Get {
         #[command(flatten)]
         read: GetArgs,
