@@ -1,6 +1,7 @@
 """Sends sequences to Valkey and to another server, and finds where their replies differ.
 
 Unordered replies are compared as sets, errors by their first word, and times within a second.
+`chance` judges the replies of commands that choose members by chance.
 Where the other server's error names a documented limit, the sequence ends without a difference.
 """
 
@@ -12,8 +13,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
 
+import chance
+from grammar import KEYS
 from resp import Command, Connection, Reply, command
-from sequences import KEYS, Maker, Sequence, Step, is_fleeting, needs_whole_server, spell
+from sequences import Maker, Sequence, Step, is_fleeting, needs_whole_server, relayed, spell
 
 WORKERS = 12
 DATABASES = range(1 + 2 * WORKERS)
@@ -31,8 +34,13 @@ LIMITS = {
     "WATCH without a leader": rb"WATCH needs a cluster with a leader",
 }
 FAILURE = re.compile(rb"ERR (not applied|outcome unknown)")
-UNORDERED = {b"HKEYS", b"HVALS", b"SMEMBERS", b"KEYS"}
+UNORDERED = {b"HKEYS", b"HVALS", b"SMEMBERS", b"KEYS", b"SINTER", b"SUNION", b"SDIFF"}
+# Each scan has values or scores, unless it has this option.
+SCANS = {b"HSCAN": b"NOVALUES", b"ZSCAN": b"NOSCORES"}
 TIMES_A_SECOND = {b"TTL": 1, b"EXPIRETIME": 1, b"PTTL": 1000, b"PEXPIRETIME": 1000}
+LOOKS = ["GET", "HGETALL", "SMEMBERS", "LRANGE 0 -1", "ZRANGE 0 -1 WITHSCORES", "PTTL", "DEL"]
+MOVES = {b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"}
+POPS = {b"LMPOP", b"BLMPOP", b"BLPOP", b"BRPOP", b"ZMPOP", b"BZMPOP", b"BZPOPMIN", b"BZPOPMAX"}
 BLOCK_WORDS = {b"MULTI", b"EXEC", b"DISCARD"}
 
 
@@ -74,9 +82,9 @@ def essence(words: Command, reply: Reply) -> object:
         return reply.mark, sorted(reply.items)
     if name == b"HGETALL":
         return reply.mark, sorted(pairs(reply.items))
-    if name in [b"SCAN", b"SSCAN", b"HSCAN"] and len(reply.items) == 2:
+    if name in [b"SCAN", b"SSCAN", *SCANS] and len(reply.items) == 2:
         cursor, page = reply.items
-        has_values = name == b"HSCAN" and b"NOVALUES" not in words
+        has_values = name in SCANS and SCANS[name] not in words
         return cursor, page.mark, sorted(pairs(page.items) if has_values else page.items)
     if name == b"HELLO":
         # The others describe the product and the connection.
@@ -106,6 +114,12 @@ def limit_in(reply: Reply) -> str | None:
     return next(filter(None, map(limit_in, reply.items)), None)
 
 
+def is_one_key_enough(words: Command, is_queued: bool) -> bool:
+    """Whether this is a move or a pop that the limit of one key must not excuse."""
+    name = words[0].upper()
+    return words[1:2] == words[2:3] if name in MOVES else name in POPS and not is_queued
+
+
 def receive(connection: Connection, words: Command) -> Reply:
     """Follows the cursor of a SCAN to its end, because servers may cut their pages anywhere."""
     reply = connection.receive()
@@ -128,6 +142,7 @@ class Trial:
     def __init__(self, sequence: Sequence, outcome: Outcome) -> None:
         self.sequence, self.outcome = sequence, outcome
         self.slowest_seconds = 0.0
+        self.is_in_block = False
 
     def step(self, valkey: Connection, ours: Connection, commands: tuple[Command, ...]) -> None:
         began = time.monotonic()
@@ -135,14 +150,15 @@ class Trial:
         ours.send(commands)
         replies = [(words, receive(valkey, words), receive(ours, words)) for words in commands]
         self.slowest_seconds = max(self.slowest_seconds, time.monotonic() - began)
+        self.is_in_block = commands[0] == (b"MULTI",)
         queued: list[Command] = []
         for words, expected, got in replies:
             if words == (b"EXEC",) and len(expected.items) == len(got.items) == len(queued) > 0:
                 for inner in zip(queued, expected.items, got.items, strict=True):
-                    self.judge(*inner)
-                self.judge(words, expected._replace(items=()), got._replace(items=()))
+                    self.judge(valkey, *inner)
+                self.judge(valkey, words, expected._replace(items=()), got._replace(items=()))
             else:
-                self.judge(words, expected, got)
+                self.judge(valkey, words, expected, got)
             queued += [words] if expected == Reply("+", b"QUEUED") else []
         if is_fleeting(commands[-1]):
             # This waits for the clock itself, which both servers share with us.
@@ -150,11 +166,13 @@ class Trial:
             # Valkey's DBSIZE counts an expired key until something has looked at it.
             valkey.call("EXISTS", commands[-1][1])
 
-    def judge(self, words: Command, expected: Reply, got: Reply) -> None:
-        # One server may set an expiry, and read it, a whole step later than the other.
-        is_same = agree(words, expected, got, 1 + 2 * self.slowest_seconds)
+    def judge(self, valkey: Connection, words: Command, expected: Reply, got: Reply) -> None:
+        is_same = self.is_same(valkey, relayed(words), expected, got)
+        limit = limit_in(got)
+        if limit == "one key" and is_one_key_enough(words, self.is_in_block):
+            limit = None
         # A script that fails in both may have written more in Valkey.
-        if (limit := limit_in(got)) and (not is_same or words[0].startswith(b"EVAL")):
+        if limit and (not is_same or words[0].startswith(b"EVAL")):
             self.outcome.limits[limit] += 1
             raise Ended
         if not is_same:
@@ -162,6 +180,16 @@ class Trial:
             raise Ended
         if got.mark != "-" and got.text != b"QUEUED":
             self.outcome.served[words[0].upper()] += 1
+
+    def is_same(self, valkey: Connection, words: Command, expected: Reply, got: Reply) -> bool:
+        if not chance.is_by_chance(words, expected):
+            # One server may set an expiry, and read it, a whole step later than the other.
+            return agree(words, expected, got, 1 + 2 * self.slowest_seconds)
+        members = chance.members_before(valkey, words, expected)
+        if not chance.is_possible(words, expected, got, members):
+            return False
+        chance.follow(valkey, words, expected, got)
+        return True
 
 
 @dataclass(frozen=True)
@@ -190,8 +218,7 @@ class Worker:
         sent = [words for _, commands in sequence.steps for words in commands]
         has_selected = any(words[0].upper() == b"SELECT" for words in sent)
         keys = [key for key in KEYS if any(key in words for words in sent)]
-        names = ["GET", "HGETALL", "SMEMBERS", "PTTL", "DEL"]
-        looks = [command(name, key) for key in keys for name in names]
+        looks = [command(name, key, *rest) for key in keys for name, *rest in map(str.split, LOOKS)]
         used = self.databases[: 1 + has_selected]
         return tuple(words for number in used for words in [command("SELECT", number), *looks])
 

@@ -1,5 +1,9 @@
-"""The scripts of the random sequences. Each gets one key, a value, a number and a TTL in ms."""
+"""The scripts of the random sequences."""
 
+# Its arguments are a whole command.
+RELAY = "return redis.call(unpack(ARGV))"
+
+# Each gets one key, a value, a number, a TTL in ms and a score.
 SCRIPTS = [
     # What limiters and locks do.
     """local n = redis.call('INCRBY', KEYS[1], ARGV[2])
@@ -9,9 +13,20 @@ SCRIPTS = [
     "return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[3])",
     "return {redis.call('MSETNX', KEYS[1], ARGV[1]), redis.call('MGET', unpack(KEYS))}",
     "return redis.call('GETRANGE', KEYS[1], 0, 2) == string.sub(ARGV[1], 1, 3)",
+    """redis.call('LPUSH', KEYS[1], ARGV[1], ARGV[2]) redis.call('LTRIM', KEYS[1], 0, 2)
+    return {redis.call('LINDEX', KEYS[1], 2), redis.call('PEXPIRE', KEYS[1], ARGV[3])}""",
+    """redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', '(' .. ARGV[4])
+    redis.call('ZADD', KEYS[1], tonumber(ARGV[4]) or 'x', ARGV[1])
+    return redis.call('ZREVRANGE', KEYS[1], 0, 0, 'WITHSCORES')""",
+    # A key that becomes empty loses its type and its expiry at once.
+    """while redis.call('RPOP', KEYS[1]) do end
+    return {redis.call('TYPE', KEYS[1]), redis.call('ZADD', KEYS[1], ARGV[4], ARGV[1])}""",
+    """local all = redis.call('ZPOPMAX', KEYS[1], 100)
+    return {all, redis.call('RPUSH', KEYS[1], ARGV[1], unpack(all)), redis.call('TTL', KEYS[1])}""",
     # A script that fails keeps what it has written.
     "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('INCR', KEYS[1])",
     "redis.call('SADD', KEYS[1], ARGV[1]) error('no')",
+    "redis.call('RPUSH', KEYS[1], ARGV[1]) return redis.call('LSET', KEYS[1], ARGV[2], 'set')",
     "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('DEL', KEYS[1])",
     "return redis.pcall('HINCRBY', KEYS[1], 'n', ARGV[2])",
     "local reply = redis.pcall('GET', KEYS[1]) return {type(reply), reply}",
@@ -19,6 +34,9 @@ SCRIPTS = [
     "redis.call('HSET', KEYS[1], 'f', 2.5, 'g', 10) return #redis.call('HGETALL', KEYS[1])",
     "return {redis.call('HMGET', KEYS[1], 'f', 'g'), redis.call('TYPE', KEYS[1]).ok}",
     "return {#redis.call('SMEMBERS', KEYS[1]), redis.call('SISMEMBER', KEYS[1], ARGV[1])}",
+    "return {type(redis.call('ZSCORE', KEYS[1], 'f')), redis.call('ZMSCORE', KEYS[1], 'f', 'x')}",
+    "return cjson.encode({redis.call('ZRANK', KEYS[1], 'f', 'WITHSCORE')})",
+    "return cjson.encode({redis.call('BLPOP', KEYS[1], 0), redis.call('LPOP', KEYS[1], 2)})",
     "return {1, 2.9, -2.9, 'x', true, false, {ARGV[1], {}}, nil, 'unseen'}",
     "return {#KEYS, #ARGV, tostring(tonumber(ARGV[2])), table.concat(ARGV, ','), math.max(1, 2)}",
     "return {redis.status_reply('FINE'), redis.error_reply('MINE broke'), redis.sha1hex(ARGV[1])}",

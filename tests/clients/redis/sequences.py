@@ -1,65 +1,26 @@
 """Makes a sequence of Redis commands from a seed. It uses all commands of the Redis API.
 
 Invariant: no reply depends on how fast a server is. Expiries are past or far apart, except in a
-step that says that it must be outlasted.
+step that says that it must be outlasted. A pop waits only briefly, and nobody pushes meanwhile.
+Invariant: a command that chooses members by chance is the last of its step, apart from an EXEC.
 """
 
 import hashlib
 import random
 from dataclasses import dataclass
 
-from lua import SCRIPTS
+import grammar
+from grammar import KEYS, YEAR_2100, forms
+from lua import RELAY, SCRIPTS
 from resp import Command, command, show
 
-KEYS = [b"a", b"b:1", b"c\x00\xff\r\n*"]
-NAMES = [b"f", b"g", b"n", b"", b"\xff\r\n"]
-TEXTS = [b"", b"text", b"\x00\xff\r\n$-1\r\n", "grüß".encode(), b"x" * 300, b"NX", b"get"]
-NUMBERS = [b"0", b"1", b"-1", b"2", b"7", b"-20", b"1000000"]
-NOT_NUMBERS = [b"", b"abc", b"1.5", b" 1", b"1 ", b"+5", b"007", b"-0", b"1e3", b"%d" % 2**63]
-# Binary floats hold these exactly, so even the last digits must agree.
-FLOATS = [b"0.5", b"-1.25", b".5", b"2.", b"+25e-2", b"1.50E1", b"inf", b"nan", b"1e", b"."]
-EXTREMES = [b"%d" % n for n in (2**63 - 1, -(2**63), 2**53, -(2**53), 2**53 - 1, 2**53 + 1)]
-PATTERNS = [b"*", b"*", b"?", b"a", b"b*", b"*1", b"[a-f]*", b"[^a]*", b"*\\*", b"", b"[", b"*?*?"]
-YEAR_2100 = 4_102_444_800
-
-# A word in angle brackets is drawn by `Maker.words`. One in square brackets is left out at times,
-# and its underscores are blanks. A bar separates choices.
-STRINGS = """
-    GET; GET; STRLEN; GETRANGE <int> <int>; GETDEL; GETSET <value>; SETNX <value>; MSETNX <value>
-    SET <value>; SET <value> [NX|XX] [GET] [<expiry>|KEEPTTL]; SET <value> <expiry> [NX|XX]
-    SET <value> [KEEPTTL] [GET] [NX|XX|<expiry>] [NX|XX|<expiry>]; SET <int> [KEEPTTL]
-    SETEX <s> <value>; PSETEX <ms> <value>; GETEX [<expiry>|PERSIST] ; GETEX <expiry> [PERSIST|NX]
-    INCR; INCR; DECR; INCRBY <int>; DECRBY <int>; SET <value> IFEQ <int> [GET|NX|<expiry>]
-    INCRBYFLOAT <float>
-"""
-HASHES = """
-    HSET <name> <value> [<name>_<value>] [<name>_<int>]; HSET <name> <int>; HSETNX <name> <value>
-    HMSET <name> <value> [<name>_<value>]; HINCRBY <name> <int>; HINCRBY <name> <int>
-    HDEL <name> [<name>] [<name>]; HGET <name>; HMGET <name> [<name>]; HEXISTS <name>
-    HSTRLEN <name>; HGETALL; HLEN; HKEYS; HVALS; HSCAN <cursor> [<match>] [<count>] [NOVALUES]
-    HINCRBYFLOAT <name> <float>
-"""
-SETS = """
-    SADD <name> [<name>] [<value>]; SADD <name> <name>; SREM <name> [<name>] [<name>]; SMEMBERS
-    SISMEMBER <name>; SMISMEMBER <name> [<name>]; SCARD; SSCAN <cursor> [<count>] [<match>]
-"""
-ANY_TYPE = """
-    DEL; UNLINK; EXISTS; TYPE; PERSIST; TTL; PTTL; EXPIRETIME; PEXPIRETIME; EXPIRE <s>; PEXPIRE <ms>
-    EXPIRE <s> [<if>] [<if>]; PEXPIRE <ms> [<if>]; EXPIREAT <at> [<if>]; PEXPIREAT <atms> [<if>]
-"""
-MANY_KEYS = """
-    MGET <key> [<key>] [<key>]; MSET <key> <value> [<key>_<value>] [<key>_<value>]
-    DEL <key> <key> [<key>]; UNLINK <key> <key>; EXISTS <key> <key> [<key>]
-    MEMORY USAGE <key> [SAMPLES_<int>]
-"""
-NO_KEY = "PING [<value>]; ECHO <value>; TIME; UNWATCH; READONLY|READWRITE"
-OUTSIDE_BLOCKS = """
-    RENAME <key> <key>; RENAME <key> <key>; RENAME <key> <key>; KEYS <pattern>; DBSIZE
-    FLUSHDB [SYNC|ASYNC|NOW]; SELECT <database>; HELLO [2|3|3|4|x]; HELLO 2|3 SETNAME <client>
-    CLIENT ID; CLIENT SETNAME <client>; CLIENT GETNAME; CLIENT NOTHING; AUTH secret
-    CLIENT SETINFO LIB-NAME|lib-ver|colour <client>; INFO server; COMMAND COUNT; FUNCTION FLUSH
-    AUTH default|ada secret; CONFIG GET maxmemory-policy|nothing; EXEC; DISCARD; NOTHING [<value>]
-"""
+TYPES = {
+    "string": grammar.STRINGS,
+    "hash": grammar.HASHES,
+    "set": grammar.SETS,
+    "list": grammar.LISTS,
+    "zset": grammar.SORTED_SETS,
+}
 Step = tuple[int, tuple[Command, ...]]
 """The index of a connection, and the commands that it sends at once."""
 
@@ -78,6 +39,11 @@ def spell(words: Command) -> str:
     return " ".join(map(show, words))
 
 
+def relayed(words: Command) -> Command:
+    """The command that gives the reply. For a script that only relays one, it is that one."""
+    return words[4:] if words[:2] == command("EVAL", RELAY) else words
+
+
 def is_fleeting(words: Command) -> bool:
     """Whether the next step must wait until the expiry of this command has passed."""
     return words[0] == b"PEXPIRE" and words[2:] == (b"1",)
@@ -88,27 +54,27 @@ def needs_whole_server(seed: int) -> bool:
     return seed % 100 == 99
 
 
-def forms(table: str) -> list[list[str]]:
-    return [form.split() for form in table.replace("\n", ";").split(";") if form.strip()]
-
-
-TYPED = [forms(STRINGS), forms(HASHES), forms(SETS)]
-UNTYPED, MANY, KEYLESS, OUTSIDE = map(forms, [ANY_TYPE, MANY_KEYS, NO_KEY, OUTSIDE_BLOCKS])
-
-
 class Maker:
     def __init__(self, seed: int, databases: tuple[int, int], has_leader: bool) -> None:
         self.seed, self.databases, self.has_leader = seed, databases, has_leader
         self.random = random.Random(seed)
         # Each key mostly gets the commands of one type, or nearly all replies would be WRONGTYPE.
-        self.types = {key: self.random.choice([TYPED[0], *TYPED]) for key in KEYS}
+        # Keys often share their type, so that the commands for several keys find members.
+        kinds = [*TYPES, "string", "list", "zset", "zset"]
+        usual = self.random.choice(kinds)
+        self.types = {key: usual if self.chance(0.6) else self.random.choice(kinds) for key in KEYS}
+        self.has_equal_scores = self.chance(0.35)
+        self.may_wait = True
+        self.own = KEYS[0]
         self.favourite = self.random.choice(KEYS)
         # GT and LT would depend on the clock if two TTLs were close.
         self.ttls = self.random.sample(range(1000, 10**6, 1000), 200)
 
     def sequence(self) -> Sequence:
         steps = [(index, self.greeting()) for index in (0, 1)]
-        for _ in range(self.random.randint(4, 12)):
+        if fills := [self.keyed(grammar.FILLS[self.types[it]], it) for it in self.some_keys()]:
+            steps.append((0, tuple(fills)))
+        for _ in range(self.random.randint(6, 16)):
             steps += self.steps()
         if needs_whole_server(self.seed):
             steps += self.flushes()
@@ -119,11 +85,16 @@ class Maker:
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
 
+    def some_keys(self) -> list[bytes]:
+        return [key for key in KEYS if self.chance(0.6)]
+
     def greeting(self) -> tuple[Command, ...]:
         return (command("HELLO", 3),) if self.chance(0.5) else (command("PING"),)
 
     def steps(self) -> list[Step]:
         index, kind = self.random.randrange(2), self.random.random()
+        if self.chance(0.15) and (special := self.special()):
+            return [(index, special)]
         if kind < 0.40:
             return [(index, (self.data(),))]
         if kind < 0.65:
@@ -131,11 +102,11 @@ class Maker:
         if kind < 0.77:
             return [(index, self.block(self.key() if self.chance(0.6) else None))]
         if kind < 0.87:
-            return [(index, (self.spoil(self.fill(self.random.choice(OUTSIDE))),))]
+            return [(index, (self.any_of(grammar.OUTSIDE_BLOCKS),))]
         if kind < 0.873:
             return [(index, (self.beyond_limits(),))]
         if kind < 0.89:
-            options = ["[<match>]", "[<count>]", "[TYPE_string|TYPE_hash|TYPE_SET|TYPE_nothing]"]
+            options = ["[<match>]", "[<count>]", "[<type>]"]
             return [(index, (self.fill(["SCAN", "<cursor>", *options]),))]
         if kind < 0.92:
             return [(index, (command("PEXPIRE", self.key(), 1),))]
@@ -148,18 +119,49 @@ class Maker:
             return self.random.choice([b"", b"k" * 1025])
         return self.favourite if self.chance(0.5) else self.random.choice(KEYS)
 
-    def data(self, only_key: bytes | None = None) -> Command:
+    def special(self) -> tuple[Command, ...]:
+        """A step that pops from several keys or chooses by chance, if the key's type has one."""
+        key = self.key()
+        kind = self.type_of(key)
+        if kind in grammar.POPS and (kind not in grammar.DRAWS or self.chance(0.5)):
+            return (self.any_of(grammar.POPS[kind]),)
+        if kind not in grammar.DRAWS:
+            return ()
+        before = [self.data(key) for _ in range(self.random.randint(0, 1))]
+        words = self.spoil(self.keyed(grammar.DRAWS[kind], key))
+        body = (*before, command("EVAL", RELAY, 1, key, *words) if self.chance(0.2) else words)
+        return (command("MULTI"), *body, command("EXEC")) if self.chance(0.2) else body
+
+    def type_of(self, key: bytes) -> str:
+        return self.types[key] if key in KEYS and self.chance(0.9) else self.random.choice([*TYPES])
+
+    def data(self, only_key: bytes | None = None, is_queued: bool = False) -> Command:
         key, kind = self.key() if only_key is None else only_key, self.random.random()
-        if kind < 0.03:
-            return self.spoil(self.fill(self.random.choice(KEYLESS)))
-        if kind < 0.10:
+        own = self.type_of(key)
+        if kind < 0.02:
+            return self.any_of(grammar.NO_KEY)
+        if kind < 0.08:
             return command("EVAL", self.random.choice(SCRIPTS), *self.script_arguments(key))
-        if kind < 0.18 and only_key is None:
-            return self.spoil(self.fill(self.random.choice(MANY)))
-        own = self.types.get(key, TYPED[0])
-        table = UNTYPED if kind < 0.40 else own if kind < 0.93 else self.random.choice(TYPED)
-        name, *arguments = self.fill(self.random.choice(table))
-        return self.spoil((name, key, *arguments))
+        if kind < 0.13 and only_key is None:
+            return self.any_of(grammar.MANY_KEYS)
+        if kind < 0.25 and only_key is None and own in grammar.COMBINATIONS:
+            return self.any_of(grammar.COMBINATIONS[own])
+        if 0.25 <= kind < 0.40:
+            return self.spoil(self.keyed(grammar.ANY_TYPE, key))
+        is_by_name = own == "zset" and self.has_equal_scores and self.chance(0.5)
+        is_relayed = self.chance(0.12)
+        self.may_wait = not (is_queued or is_relayed)
+        words = self.spoil(self.keyed(grammar.BY_NAME if is_by_name else TYPES[own], key))
+        self.may_wait = True
+        return command("EVAL", RELAY, 1, key, *words) if is_relayed else words
+
+    def any_of(self, table: str) -> Command:
+        return self.spoil(self.fill(self.random.choice(forms(table))))
+
+    def keyed(self, table: str, key: bytes) -> Command:
+        self.own, form = key, self.random.choice(forms(table))
+        is_placed = any("<own>" in part for part in form)
+        return self.fill(form if is_placed else [form[0], "<own>", *form[1:]])
 
     def beyond_limits(self) -> Command:
         one, other = self.random.sample(KEYS, 2)
@@ -170,13 +172,19 @@ class Maker:
             command("EVAL", "return redis.call('DBSIZE')", 1, one),
             command("EVAL", "return cmsgpack.pack(1)", 1, one),
             command("SADD", one, *range(1001)),
+            command("RPUSH", one, *range(1001)),
+            command("ZADD", one, *(word for name in range(1001) for word in (0, name))),
+            command("LMOVE", one, other, "LEFT", "RIGHT"),
+            command("RPOPLPUSH", one, other),
             command("SET", one, bytes(2**20 + 1)),
             command("WATCH", one, other),
         ]
         return self.random.choice(choices)
 
     def block(self, only_key: bytes | None) -> tuple[Command, ...]:
-        body = [self.data(only_key) for _ in range(self.random.randint(0, 4))]
+        body = [self.data(only_key, is_queued=True) for _ in range(self.random.randint(0, 4))]
+        if only_key is None and self.chance(0.02):
+            body.append(self.any_of(self.random.choice([*grammar.POPS.values()])))
         if self.chance(0.04):
             stranger = self.fill(["<stranger>"])
             body.insert(self.random.randint(0, len(body)), stranger)
@@ -190,7 +198,7 @@ class Maker:
 
     def script_arguments(self, key: bytes) -> Command:
         count = self.random.choice([b"x", b"-1", b"9", b"0"]) if self.chance(0.04) else b"1"
-        return (count, key, *self.fill(["<value>", "<int>", "<ms>"]))
+        return (count, key, *self.fill(["<value>", "<int>", "<ms>", "<score>"]))
 
     def stored_script(self, index: int) -> list[Step]:
         script = self.random.choice(SCRIPTS)
@@ -226,8 +234,8 @@ class Maker:
             if separator in part:
                 parts = part.split(separator)
                 return list(self.fill([pick(parts)] if separator == "|" else parts))
-        if part in PHRASES:
-            return self.words(PHRASES[part])
+        if part in grammar.PHRASES:
+            return self.words(grammar.PHRASES[part])
         return [self.draw(part) if part.startswith("<") else part]
 
     def draw(self, kind: str) -> bytes | int:
@@ -235,42 +243,72 @@ class Maker:
         match kind:
             case "<key>":
                 return self.key()
+            case "<own>":
+                return self.own
             case "<name>":
-                return pick(NAMES)
+                return pick(grammar.NAMES)
             case "<pattern>":
-                return pick(PATTERNS)
+                return pick(grammar.PATTERNS)
             case "<value>":
-                return pick(TEXTS) if self.chance(0.5) else self.draw("<int>")
+                return pick(grammar.TEXTS) if self.chance(0.5) else self.draw("<int>")
             case "<int>" if self.chance(0.02):
-                return pick(EXTREMES)
+                return pick(grammar.EXTREMES)
             case "<int>":
-                return pick(NOT_NUMBERS if self.chance(0.1) else NUMBERS)
+                return pick(grammar.NOT_NUMBERS if self.chance(0.1) else grammar.NUMBERS)
             case "<float>":
-                return pick(FLOATS) if self.chance(0.7) else self.draw("<int>")
+                return pick(grammar.FLOATS) if self.chance(0.7) else self.draw("<int>")
             case "<client>":
                 return pick([b"shop", b"shop", b"", b"two words"])
             case "<database>":
                 # Only after numbers that no Valkey can have does driftkv keep its database too.
                 return pick([*self.databases, *self.databases, -1, 2**32, 2**63])
-        return self.time(kind)
+            case "<s>" | "<ms>" | "<at>" | "<atms>":
+                return self.time(kind)
+        return self.draw_for_collection(kind)
+
+    def draw_for_collection(self, kind: str) -> bytes | int:
+        pick = self.random.choice
+        match kind:
+            case "<item>":
+                return pick(grammar.NAMES[:3]) if self.chance(0.7) else self.draw("<value>")
+            case "<index>":
+                return pick(grammar.INDEXES) if self.chance(0.9) else self.odd_number()
+            case "<place>":
+                # Valkey's LSET cuts a huge index short, and then replaces some element.
+                return pick(grammar.INDEXES) if self.chance(0.95) else pick(grammar.NOT_NUMBERS)
+            case "<many>":
+                return pick(grammar.COUNTS) if self.chance(0.95) else pick(grammar.NOT_NUMBERS)
+            case "<wait>" if self.chance(0.1):
+                return pick(grammar.NOT_WAITS)
+            case "<wait>":
+                return pick([b"0.01", b".002", b"1e-2"] if self.may_wait else [b"0", b"3600"])
+            case "<score>" if self.has_equal_scores:
+                return pick([b"0"] * 20 + [b"-0", b"0.0", b"nan"])
+            case "<score>" | "<weight>":
+                return self.score()
+            case "<bound>":
+                # Valkey reads a bound as a string of C, and so ignores all from a NUL on.
+                return pick([b"", b"", b"("]) + self.score().rstrip(b"\0")
+            case "<lex>" if self.chance(0.15):
+                return pick([b"-", b"+", b"f", b"", b"+f", b"-f"])
+            case "<lex>":
+                return pick([b"[", b"("]) + pick([*grammar.NAMES, b"a", b"ff", b"z"])
+        raise ValueError(kind)
+
+    def odd_number(self) -> bytes:
+        return self.random.choice(grammar.EXTREMES if self.chance(0.6) else grammar.NOT_NUMBERS)
+
+    def score(self) -> bytes:
+        tables = [grammar.SCORES, grammar.RARE_SCORES, grammar.NOT_SCORES]
+        return self.random.choice(self.random.choices(tables, [68, 28, 4])[0])
 
     def time(self, kind: str) -> bytes | int:
         pick = self.random.choice
         if self.chance(0.12):
-            return pick(NOT_NUMBERS) if self.chance(0.3) else pick([0, -1, -100, -(2**63)])
+            return pick(grammar.NOT_NUMBERS) if self.chance(0.3) else pick([0, -1, -100, -(2**63)])
         if self.chance(0.02):
             return pick([2**63 - 1, 2**63 // 1000 if kind != "<ms>" else 2**63 - 2])
         if kind in ["<s>", "<ms>"]:
             return self.ttls.pop() * (1000 if kind == "<ms>" else 1)
         moment = pick([1, YEAR_2100, YEAR_2100, YEAR_2100 + 100, YEAR_2100 + 200])
         return {"<at>": moment, "<atms>": moment * 1000 + pick([0, 0, 1, 999])}[kind]
-
-
-PHRASES = {
-    "<expiry>": "EX_<s>|ex_<s>|PX_<ms>|EXAT_<at>|PXAT_<atms>",
-    "<stranger>": "MULTI|NOTHING|WATCH_<key>|CLIENT_SETNAME_<client>|CLIENT_SETNAME|DBSIZE",
-    "<if>": "NX|XX|GT|LT|gt",
-    "<cursor>": "0|0|0|0|0|0|0|x",
-    "<match>": "MATCH_<pattern>",
-    "<count>": "COUNT_1|COUNT_10|COUNT_1000|count_1000|COUNT_1000|COUNT_0",
-}
