@@ -24,20 +24,21 @@ def test_valkey_cli_writes_reads_and_lists(store: Store) -> None:
     assert "errors: 0, replies: 300" in report
     assert sorted(cli(*at, "--scan", "--pattern", "bulk:*").split()) == sorted(keys)
     assert cli(*at, "DBSIZE") == "302\n"
-    assert cli(*at, "LPUSH", "jobs", "1").startswith("UNSUPPORTED ")
+    assert cli(*at, "XADD", "events", "*", "user", "ada").startswith("UNSUPPORTED ")
 
 
 def test_valkey_cli_finds_the_largest_keys_and_shows_statistics(tmp_path: Path) -> None:
     with nodes(tmp_path, {0: []}) as ports:
         at = ["-p", str(ports[0])]
         cli(*at, given=f"SET short 1\nSET long {'x' * 900}\nHSET ada a 1 b 2\nSADD tags a b c\n")
+        cli(*at, given="RPUSH jobs a b c d\nZADD ranks 1 a\n")
         biggest = r"Biggest +\w+ found \W+(\w+)\W+ has (\d+)"
         sizes = dict(re.findall(biggest, cli(*at, "--bigkeys")))
-        assert sizes == {"long": "900", "ada": "2", "tags": "3"}
+        assert sizes == {"long": "900", "ada": "2", "tags": "3", "jobs": "4", "ranks": "1"}
         assert int(dict(re.findall(biggest, cli(*at, "--memkeys")))["long"]) > 900
         words = ["stdbuf", "-oL", str(valkey_programs() / "valkey-cli"), *at, "--stat", "-i", "0.1"]
         with started(words, tmp_path, tmp_path / "stat.log") as stat:
-            line = re.compile(r"(?m)^4 +[\d.]+[BKM] +1 +0 +\d+ \(\+\d+\) +\d+ *$")
+            line = re.compile(r"(?m)^6 +[\d.]+[BKM] +1 +0 +\d+ \(\+\d+\) +\d+ *$")
             eventually("all columns have figures", lambda: bool(line.search(stat.log.read_text())))
 
 
