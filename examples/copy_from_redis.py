@@ -1,7 +1,8 @@
-"""Copies the strings, hashes and sets of one Redis database to driftkv, with their expiries.
+"""Copies the strings, hashes, sets, lists and sorted sets of one Redis database to driftkv.
 
-It only reads the source. Each key is read and replaced in one transaction, so a repetition does no
-harm. It exits with 1 if it has skipped keys, and with 2 if it has failed. It needs redis-py.
+It keeps their expiries, and only reads the source. Each key is read and replaced in one
+transaction, so a repetition does no harm. It exits with 1 if it has skipped keys, and with 2 if it
+has failed. It needs redis-py.
 """
 
 import argparse
@@ -18,7 +19,16 @@ from redis import Redis, RedisError, ResponseError
 THREADS = 16
 BATCH_SIZE = 1000
 
-Content = bytes | dict[bytes, bytes] | set[bytes]
+
+@dataclass
+class SortedSet:
+    scores: dict[bytes, float]
+
+    def __len__(self) -> int:
+        return len(self.scores)
+
+
+Content = bytes | dict[bytes, bytes] | set[bytes] | list[bytes] | SortedSet
 
 
 class Skipped(Exception):
@@ -39,10 +49,10 @@ class Copier:
             if ttl_ms == -2:
                 return "gone"
             self.check(key, content)
+            self.write(key, content, ttl_ms)
         except Skipped as why:
             sys.stdout.write(f"skipped {repr(key)[1:]}: {why}\n")
             return "skipped"
-        self.write(key, content, ttl_ms)
         return "copied"
 
     def read(self, key: bytes) -> tuple[Content, int]:
@@ -58,11 +68,15 @@ class Copier:
                 block.hgetall(key)
             case b"set":
                 block.smembers(key)
+            case b"list":
+                block.lrange(key, 0, -1)
+            case b"zset":
+                block.zrange(key, 0, -1, withscores=True)
             case _:
                 raise Skipped(f"driftkv has no {os.fsdecode(kind)}")
         block.pttl(key)
         content, ttl_ms = block.execute()
-        return content, ttl_ms
+        return SortedSet(dict(content)) if kind == b"zset" else content, ttl_ms
 
     def check(self, key: bytes, content: Content) -> None:
         if not 1 <= len(key) <= self.key_bytes_max:
@@ -90,14 +104,26 @@ class Copier:
             block.set(key, content)
         elif isinstance(content, dict):
             block.hset(key, items=[word for pair in content.items() for word in pair])
-        else:
+        elif isinstance(content, set):
             block.sadd(key, *content)
+        elif isinstance(content, list):
+            block.rpush(key, *content)
+        else:
+            block.zadd(key, content.scores)
         if ttl_ms >= 0:
             block.pexpire(key, ttl_ms)
-        block.execute()
+        try:
+            block.execute()
+        except ResponseError as error:
+            # driftkv also counts what it stores beside each member, such as a score or a position.
+            if "limits.valueBytesMax" in str(error):
+                raise Skipped("it holds more than the cluster allows (valueBytesMax)") from error
+            raise
 
 
 def size_of(content: Content) -> int:
+    if isinstance(content, SortedSet):
+        return sum(map(len, content.scores))
     if isinstance(content, dict):
         return sum(len(field) + len(value) for field, value in content.items())
     return len(content) if isinstance(content, bytes) else sum(map(len, content))
