@@ -20,13 +20,15 @@ class Proxy(ThreadingTCPServer):
         self.port = self.server_address[1]
         self.turns, self.lock = cycle(nodes), Lock()
         self.connections: Counter[int] = Counter()
+        self.unready: set[int] = set()
+        """These nodes get no new connections."""
         self.reads_to_drop = 0
         """So many connections are closed when they send a GET, as by a node that stops."""
 
     def finish_request(self, request: object, client_address: object) -> None:
         assert isinstance(request, socket.socket)
         with self.lock:
-            port = next(self.turns)
+            port = next(port for port in self.turns if port not in self.unready)
             self.connections[port] += 1
         with suppress(ConnectionError), socket.create_connection(("127.0.0.1", port)) as node:
             self.relay(request, node)
