@@ -5,7 +5,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
-from harness import USER, eventually, started
+from harness import ROOT, USER, claimed_ports, cluster, eventually, started
+from manual import Block, commands, matches
 from proxy import Store, spreading
 from redis import Redis
 from redis.exceptions import AuthenticationError, NoPermissionError
@@ -40,6 +41,16 @@ def test_valkey_cli_finds_the_largest_keys_and_shows_statistics(tmp_path: Path) 
         with started(words, tmp_path, tmp_path / "stat.log") as stat:
             line = re.compile(r"(?m)^6 +[\d.]+[BKM] +1 +0 +\d+ \(\+\d+\) +\d+ *$")
             eventually("all columns have figures", lambda: bool(line.search(stat.log.read_text())))
+
+
+def test_a_reader_of_the_page_on_lists_sees_what_it_shows(tmp_path: Path) -> None:
+    page = (ROOT / "docs/collections.md").read_text()
+    manifest, *examples = re.findall(r"(?s)```(?:yaml|console)\n(.*?)```", page)
+    assert examples
+    with claimed_ports() as port, cluster(manifest, tmp_path, port):
+        for example in examples:
+            for line, shown in commands(Block("collections", 0, "console", example).at(port).code):
+                assert matches(shown, cli("--no-raw", *line.split()[1:]))
 
 
 def test_the_url_of_a_user_works_with_tls_and_gives_only_its_rights(tmp_path: Path) -> None:

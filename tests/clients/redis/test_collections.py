@@ -21,6 +21,7 @@ from harness import ROOT, eventually, run, started
 from limits import RateLimitItemPerHour, RateLimitItemPerSecond
 from limits.storage import RedisStorage
 from limits.strategies import MovingWindowRateLimiter
+from page import ALLOWANCES
 from redis import Redis
 from service import Service, serving_database
 from visits import THREADS, serving, visit
@@ -31,14 +32,6 @@ BACKLOG = int(os.environ.get("REDIS_BACKLOG", "300"))
 BATCH_SIZE = 20
 # With this in its URL, redis-py also repeats a command once if a node has closed the connection.
 RETRY = "?retry_on_timeout=true"
-ALLOWANCES = {
-    "Sidekiq": ["Counters", "Conditions", "Scripts", "ManyKeys"],
-    "Gitea's queues": ["Conditions"],
-    "Socket.IO": [],
-    "LangChain's chat history": [],
-    "The moving window of limits": ["Scripts"],
-    "Symfony's lock": ["Scripts"],
-}
 
 
 @pytest.fixture
