@@ -321,6 +321,8 @@ export interface MapRead {
   key?: string | null;
   /** The key in base64, if it is not text. */
   keyBase64?: string | null;
+  /** The `pageToken` of the next page, if the `limit` of a read has left out names. */
+  nextPageToken?: string | null;
 }
 
 export type Mode = "leaderless" | "leader" | "unsafe-leader";
@@ -494,11 +496,14 @@ export interface RedisRead {
 }
 
 /** The type of a key, as the command `TYPE` names it. */
-export type RedisTypeName = "string" | "hash" | "set";
+export type RedisTypeName = "string" | "hash" | "set" | "list" | "zset";
 
 /** What a key of the Redis API holds. */
 export interface RedisValue {
-  /** The fields of a hash, or the members of a set, which have only names. */
+  /**
+   * The fields of a hash, or the members of a set, which have only names. The members of a sorted set have their
+   * scores as values, and the elements of a list have only values.
+   */
   entries?: Entry[] | null;
   /** When the key expires, in milliseconds since 1970. Missing: never. */
   expiresAtMs?: number | null;
