@@ -22,6 +22,9 @@ const BYTES_MAX: usize = 1 << 20;
 const REPLY_BYTES_MAX: usize = 32 << 20;
 /// How many transactions of a connection are with the engine at a time.
 const IN_FLIGHT_MAX: usize = 64;
+/// The commands that remove fields or members, and need no allowance.
+const REMOVALS: [&str; 8] =
+    ["HDEL", "SREM", "LREM", "LTRIM", "ZREM", "ZREMRANGEBYRANK", "ZREMRANGEBYSCORE", "ZREMRANGEBYLEX"];
 
 /// What became of one transaction.
 type Done = Result<Vec<Frame>, Fault>;
@@ -42,7 +45,7 @@ impl Kind {
         match step {
             _ if !step.is_write() => Kind::Read,
             _ if matches!(step.needs(), Some(Allowance::Conditions | Allowance::Scripts)) => Kind::Exclusive,
-            Step::Command(command, _) if matches!(command.name, "HDEL" | "SREM" | "ZREM" | "LREM") => Kind::RemoveNames,
+            Step::Command(command, _) if REMOVALS.contains(&command.name) => Kind::RemoveNames,
             Step::Command(command, _) if matches!(command.name, "DEL" | "UNLINK") => Kind::DeleteKey,
             _ => Kind::Write,
         }

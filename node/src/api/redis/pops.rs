@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use driftkv_core::redis::{Call, Combine, Frame, Pop, Step, Transaction, Type};
+use driftkv_core::redis::{Call, Combine, Frame, Pop, Step, Transaction, Type, Value};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use prometheus_client::metrics::gauge::Gauge;
@@ -82,7 +82,9 @@ impl Session {
         };
         let mut timeout = pin!(tokio::time::sleep(wait.saturating_sub(began.elapsed())));
         for (key, step) in &call.steps {
-            if let Some(reply) = self.try_pop(key, step).await {
+            if (wait.is_zero() || !self.is_owed_to_others(&store, key, kind).await)
+                && let Some(reply) = self.try_pop(key, step).await
+            {
                 return Some(reply);
             }
         }
@@ -117,6 +119,13 @@ impl Session {
         }
     }
 
+    /// Whether at least as many clients of this node wait for `key` as it has members. A newcomer must not overtake them.
+    async fn is_owed_to_others(&self, store: &Store<'_>, key: &Bytes, kind: Type) -> bool {
+        let waiting = self.api.lines.length(&(self.database, key.clone(), kind));
+        let has_few = |value: &Value| value.kind == kind && value.fields.len() <= waiting;
+        waiting > 0 && store.read(key).await.is_ok_and(|snapshot| snapshot.value.as_ref().is_none_or(has_few))
+    }
+
     /// Returns `None` if the key is empty.
     async fn try_pop(&self, key: &Bytes, step: &Step) -> Option<Frame> {
         let replies = async { Ok(self.store()?.run(key, &Transaction::of(step.clone())).await?.0) };
@@ -126,6 +135,10 @@ impl Session {
 }
 
 impl Lines {
+    fn length(&self, name: &LineName) -> usize {
+        self.all.lock().unwrap_or_else(PoisonError::into_inner).get(name).map_or(0, |(_, places)| *places)
+    }
+
     fn join(&self, name: LineName, step: Step) -> Place<'_> {
         let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         let (line, places) = all.entry(name.clone()).or_default();

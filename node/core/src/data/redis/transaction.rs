@@ -237,11 +237,19 @@ fn call_from_script(draft: &mut Draft, context: Context, key: Option<&Bytes>, mu
             draft.exceed("a script of driftkv reaches only the one key that it declares")
         }
         Ok(call) => {
-            let run = |(_, step): &(Bytes, Step)| match step {
-                Step::Command(command, words) => command.run(draft, words),
-                Step::Script(_) | Step::Restore { .. } => Frame::syntax_error(),
-            };
-            call.combine.reply(call.steps.iter().map(run).collect())
+            // One command can name the key thousands of times, and the script's time is checked only after it.
+            let (mut replies, mut bytes) = (Vec::new(), 0);
+            for (_, step) in &call.steps {
+                if bytes > context.limits.value_bytes_max as usize + SCRIPT_REPLY_BYTES_MORE {
+                    return draft
+                        .exceed("the reply of a call is beyond the limit of driftkv, which is a key and 1 MiB");
+                }
+                let Step::Command(command, words) = step else { return Frame::syntax_error() };
+                let reply = command.run(draft, words);
+                bytes += reply.size();
+                replies.push(reply);
+            }
+            call.combine.reply(replies)
         }
     }
 }

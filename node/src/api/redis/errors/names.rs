@@ -67,6 +67,7 @@ const PHRASES: &[(&str, Reason, &str)] = &[
     ("its scripts and replies are beyond the limit", Limit, "requestSize"),
     ("the reply is beyond the limit", Limit, "replySize"),
     ("the reply of the script is beyond the limit", Limit, "replySize"),
+    ("the reply of a call is beyond the limit", Limit, "replySize"),
     ("the replies for one key are beyond the limit", Limit, "replySize"),
     ("its reply is nested beyond the limit", Limit, "replySize"),
     ("the channel's name is beyond the limit", Limit, "channelName"),

@@ -123,3 +123,29 @@ async fn a_pop_takes_nothing_once_it_is_closed_stopped_or_timed_out() {
         assert_eq!(staying.receive().await.unwrap().to_string(), "[c, 3]");
     }
 }
+
+#[tokio::test]
+async fn a_new_pop_does_not_overtake_one_that_waits_at_its_node() {
+    let cluster = start(Shape::of(3)).await;
+    let mut pusher = connect(&cluster, 0).await;
+    for _ in 0..10 {
+        let mut first = begin(&cluster, 0, "BLPOP jobs 0").await;
+        blocked(&cluster, 0, 1).await;
+        let mut second = begin(&cluster, 0, "RPUSH jobs a\r\nBLPOP jobs 0").await;
+        assert_eq!(first.receive().await.unwrap().to_string(), "[jobs, a]");
+        expect(&mut pusher, &[("RPUSH jobs b", "1")]).await;
+        for reply in ["1", "[jobs, b]"] {
+            assert_eq!(second.receive().await.unwrap().to_string(), reply);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_script_that_names_its_key_thousands_of_times_is_refused_for_the_size_of_the_replies() {
+    let cluster = start(Shape::of(3)).await;
+    let mut connection = connect(&cluster, 0).await;
+    expect(&mut connection, &[(&format!("SADD s {}", "x".repeat(100_000)), "1")]).await;
+    let script = "local t = {} for i = 1, 100 do t[i] = KEYS[1] end return #redis.call('SUNION', unpack(t))";
+    let reply = connection.call(&["EVAL", script, "1", "s"]).await.to_string();
+    assert!(reply.contains("the reply of a call is beyond the limit"), "{reply}");
+}

@@ -71,3 +71,23 @@ async fn a_block_whose_write_is_refused_does_not_go_on_to_its_delete() {
     expect(&mut connection, &[("SET source 1", "OK"), ("MULTI", "OK"), (&copy, "QUEUED")]).await;
     expect(&mut connection, &[("DEL source", "QUEUED"), ("EXEC", "ERR not applied*"), ("GET source", "1")]).await;
 }
+
+#[tokio::test]
+async fn a_block_whose_push_is_refused_removes_nothing_from_its_source() {
+    let cluster = start(patient_nodes()).await;
+    let mut connection = connect(&cluster, 0).await;
+    let push = format!("RPUSH target {}", "x".repeat((1 << 20) + 1));
+    expect(&mut connection, &[("RPUSH list job", "1"), ("ZADD sorted 1 job", "1")]).await;
+    for removal in [
+        "LTRIM list 1 -1",
+        "LREM list 0 job",
+        "LPOP list",
+        "ZREM sorted job",
+        "ZREMRANGEBYRANK sorted 0 0",
+        "ZREMRANGEBYSCORE sorted -inf 5",
+        "ZREMRANGEBYLEX sorted - +",
+    ] {
+        expect(&mut connection, &[("MULTI", "OK"), (&push, "QUEUED"), (removal, "QUEUED")]).await;
+        expect(&mut connection, &[("EXEC", "ERR not applied*"), ("EXISTS list sorted", "2")]).await;
+    }
+}
