@@ -16,7 +16,7 @@ use super::*;
 use crate::base::config::Limits;
 use crate::base::id::{Incarnation, Key, RequestId};
 use crate::data::causality::{Actor, Epoch, HybridClock};
-use crate::data::map::{Author, ProvisionalClock};
+use crate::data::map::{Author, Entry, ProvisionalClock};
 use crate::data::record::{Record, describe};
 
 const LINES: [&str; 35] = [
@@ -148,6 +148,11 @@ fn glob(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
+/// What clients see of a value. That leaves out the names of a list's elements, which depend on their writer.
+fn shown(value: Option<Value>) -> Option<(Type, Vec<Entry>)> {
+    value.map(|value| (value.kind, value.entries()))
+}
+
 proptest! {
     #[test]
     fn writers_that_take_turns_act_like_one_plain_value(turns in vec((0..3u64, 0..9u64, transactions()), 1..30)) {
@@ -157,8 +162,7 @@ proptest! {
             let replies = run_plainly(&mut plain, &transaction, wall_ms);
             let ran = write(&state, &transaction, writer, wall_ms);
             state = ran.state.unwrap_or(state);
-            let shown = |value: &Value| (value.kind, value.entries());
-            prop_assert_eq!((ran.replies, value(&state, wall_ms).as_ref().map(shown)), (replies, plain.as_ref().map(shown)));
+            prop_assert_eq!((ran.replies, shown(value(&state, wall_ms))), (replies, shown(plain.clone())));
         }
     }
 

@@ -5,7 +5,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-use super::{START_MS, Writer, run_plainly, step, transactions, value};
+use super::{START_MS, Writer, run_plainly, shown, step, transactions, value};
 use crate::base::id::Incarnation;
 use crate::data::causality::State;
 use crate::data::redis::apply::expiries::LONE_EXPIRIES_MAX;
@@ -148,7 +148,7 @@ proptest! {
             replicas.is_beside_0_4_0 = is_beside_0_4_0;
             let replies = run_plainly(&mut plain, &transaction, replicas.now_ms());
             prop_assert_eq!(replicas.write(turn.0, &transaction), replies);
-            prop_assert_eq!(&value(&replicas.heal(), replicas.now_ms()), &plain);
+            prop_assert_eq!(shown(value(&replicas.heal(), replicas.now_ms())), shown(plain.clone()));
         }
     }
 
