@@ -300,9 +300,9 @@ spec:
                     type: integer
                   namesMax:
                     description: |-
-                      The most names in one map.
-                      It is 1 to 10000. The default is 1000.
-                    maximum: 10000
+                      The most names in one map, and the most members of a Redis key.
+                      It is 1 to 250000. The default is 250000. With a leader, the default is 1000, and at most 10000 count.
+                    maximum: 250000
                     minimum: 1
                     nullable: true
                     type: integer
@@ -314,6 +314,14 @@ spec:
                       This number times `valueBytesMax` must be at most 1 GiB. The default is 100.
                     maximum: 4294967295
                     minimum: 1
+                    type: integer
+                  stateBytesMax:
+                    description: |-
+                      The most bytes that one map or Redis key takes on a node, without a leader.
+                      It is 1 to 50331648 (48 MiB), which is the default.
+                    maximum: 50331648
+                    minimum: 1
+                    nullable: true
                     type: integer
                   valueBytesMax:
                     default: 1048576

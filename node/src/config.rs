@@ -121,6 +121,8 @@ pub struct Config {
     pub connections_max: u32,
     /// How much memory the index of the store may take.
     pub index_bytes_max: u64,
+    /// How much the large keys may take that are in use; `None` if the size of the memory is unknown.
+    pub large_cache_bytes: Option<u64>,
     /// The flags that were given, but have no effect.
     pub ignored: Vec<&'static str>,
     /// Whether faults may be injected.
@@ -198,6 +200,7 @@ impl Config {
 
     /// The settings that core needs.
     pub fn settings(&self, incarnation: Incarnation) -> Settings {
+        let usual = Settings::new(incarnation, self.cluster);
         Settings {
             timeout_ms: self.request_timeout_ms,
             timeout_ms_max: self.request_timeout_ms_max,
@@ -212,10 +215,11 @@ impl Config {
             interpreter: Some(crate::api::redis::lua::interpret),
             reap_after_ms: self.reap_after_ms,
             pending_keys_max: self.pending_keys_max as usize,
+            large_cache_bytes: self.large_cache_bytes.map_or(usual.large_cache_bytes, |bytes| bytes as usize),
             is_traced: self.traces.collector.is_some(),
 
             seed: rand::random(),
-            ..Settings::new(incarnation, self.cluster)
+            ..usual
         }
     }
 }

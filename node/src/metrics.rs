@@ -104,6 +104,7 @@ impl Operation {
     pub fn from_request(request: &Request) -> Operation {
         match request {
             Request::Get(get) if get.key.is_redis() => Operation::RedisRead,
+            Request::Put(put) if put.write.only_reads() => Operation::RedisRead,
             Request::Put(put) if put.key.is_redis() => Operation::RedisWrite,
             Request::Get(get) if get.key.is_map() => Operation::GetMap,
             Request::Get(_) => Operation::Get,
@@ -140,6 +141,7 @@ struct Inner {
     siblings: Histogram,
     lag: Histogram,
     repairs: Family<Labels<1>, Counter>,
+    large_key_passes: Family<Labels<1>, Counter>,
     stale_reads: Counter,
     hints: Family<Labels<1>, Counter>,
     resolved: Family<Labels<1>, Counter>,
@@ -183,6 +185,7 @@ impl Default for Inner {
             siblings: Histogram::new(SIBLINGS),
             lag: seconds(),
             repairs: at_zero("kind", &["read_repair", "anti_entropy", "handoff"]),
+            large_key_passes: at_zero("work", &["load", "index", "rewrite", "full_patch", "whole_copy"]),
             stale_reads: Counter::default(),
             hints: at_zero("result", &["stored", "delivered", "refused", "dropped"]),
             resolved: at_zero("result", &["healed", "merged", "given_up"]),
@@ -210,6 +213,8 @@ impl Default for Inner {
         let help = "Time from sending a fresh put to a replica until it has acknowledged it";
         registry.register_with_unit("replication_lag", help, Unit::Seconds, inner.lag.clone());
         registry.register("repairs", "States sent to a node that lacked them", inner.repairs.clone());
+        let help = "Work that has taken a pass over all of a large key";
+        registry.register("large_key_passes", help, inner.large_key_passes.clone());
         let help = "Gets that found a replica behind and repaired it";
         registry.register("stale_reads_repaired", help, inner.stale_reads.clone());
         registry.register("hints", "What became of hints", inner.hints.clone());
@@ -359,6 +364,7 @@ impl Metrics {
             Event::RecordHealed => count(&self.0.resolved, "result", "healed"),
             Event::RecordMerged(_) => count(&self.0.resolved, "result", "merged"),
             Event::RecordGivenUp(_) => count(&self.0.resolved, "result", "given_up"),
+            Event::LargeKeyPassed(work) => count(&self.0.large_key_passes, "work", work),
             Event::StaleRead => drop(self.0.stale_reads.inc()),
             other => count(&self.0.events, "event", other.counter()),
         }

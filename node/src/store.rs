@@ -3,6 +3,7 @@
 //! - `identity`: stores that twice; `restore`: the new incarnation of a restored directory
 //! - `files`: the names of the files in that directory
 //! - `disk`: the store that core reads and writes, which is a log; `syncer`: its half that writes
+//! - `pages`: the pages of large records in that log
 //! - `uncached`: reads that another thread does for the engine; `ids`: core's ids as those of the log
 //! - `convert`: turns the data of earlier releases into a log; `old`: reads that data
 //! - `progress`: how far the opening is
@@ -26,6 +27,7 @@ mod identity;
 mod ids;
 pub mod monitor;
 mod old;
+mod pages;
 pub mod progress;
 pub mod redis_keys;
 pub mod restore;

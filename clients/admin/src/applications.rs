@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use driftkv_config::cluster::{LARGE_STATE_BYTES_CEILING, NAMES_CEILING};
 use driftkv_proto::v1::{LargeKey, RedisErrorReason as Reason, StatusReply};
 use driftkv_user_io::shell::{one_line, quoted};
 
@@ -88,9 +89,10 @@ fn large_key(LargeKey { bucket, key, is_redis, limit, used, max }: &LargeKey) ->
     let (kind, names) = if *is_redis { ("Redis key", "fields or members") } else { ("map", "names") };
     let unit = if limit == "namesMax" { names } else { "bytes" };
     let (key, bucket, limit) = (short(key), short(bucket.as_bytes()), one_line(limit));
-    format!(
-        "the {kind} {key} in the bucket {bucket} has {used} of at most {max} {unit}; split it, or raise limits.{limit}"
-    )
+    let ceilings = [("namesMax", NAMES_CEILING), ("stateBytesMax", LARGE_STATE_BYTES_CEILING)];
+    let is_highest = ceilings.iter().any(|(name, ceiling)| *name == limit && *max >= u64::from(*ceiling));
+    let raise = if is_highest { String::new() } else { format!(", or raise limits.{limit}") };
+    format!("the {kind} {key} in the bucket {bucket} has {used} of at most {max} {unit}; split it{raise}")
 }
 
 /// Nodes report the setting only if they know it and have a Redis database.

@@ -1946,13 +1946,16 @@ func (x *UpdateRequest) GetWaitFor() []string {
 	return nil
 }
 
-// A whole key of the Redis API, from an export. It may have eight times the limits of a map.
+// A key of the Redis API, from an export. It may exceed the limits, because the merge after a cut may have.
 type RedisImport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Type          RedisType              `protobuf:"varint,1,opt,name=type,proto3,enum=driftkv.v1.RedisType" json:"type,omitempty"`          // UNSPECIFIED, without entries, deletes the key
-	Entries       []*Entry               `protobuf:"bytes,2,rep,name=entries,proto3" json:"entries,omitempty"`                               // their own expiries do not count
-	ExpiresAtMs   uint64                 `protobuf:"varint,3,opt,name=expires_at_ms,json=expiresAtMs,proto3" json:"expires_at_ms,omitempty"` // in milliseconds since 1970; 0: never
-	Overwrites    bool                   `protobuf:"varint,4,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                        // otherwise a key that exists stays as it is
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Type        RedisType              `protobuf:"varint,1,opt,name=type,proto3,enum=driftkv.v1.RedisType" json:"type,omitempty"`          // UNSPECIFIED, without entries, deletes the key
+	Entries     []*Entry               `protobuf:"bytes,2,rep,name=entries,proto3" json:"entries,omitempty"`                               // their own expiries do not count
+	ExpiresAtMs uint64                 `protobuf:"varint,3,opt,name=expires_at_ms,json=expiresAtMs,proto3" json:"expires_at_ms,omitempty"` // in milliseconds since 1970; 0: never
+	Overwrites  bool                   `protobuf:"varint,4,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                        // otherwise a key that exists stays as it is
+	// For a key that is too large for one request: how many entries the earlier parts had. This part is added only to a
+	// key with exactly so many, and leaves its expiry as it is.
+	Offset        uint32 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2013,6 +2016,13 @@ func (x *RedisImport) GetOverwrites() bool {
 		return x.Overwrites
 	}
 	return false
+}
+
+func (x *RedisImport) GetOffset() uint32 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
 }
 
 // What an update does to one name. A set is a map of empty fields, and a lone counter has the empty name.
@@ -2989,14 +2999,15 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x05redis\x18\t \x01(\v2\x17.driftkv.v1.RedisImportR\x05redis\x12\x19\n" +
 	"\bwait_for\x18\n" +
 	" \x03(\tR\awaitForB\t\n" +
-	"\a_ttl_ms\"\xa9\x01\n" +
+	"\a_ttl_ms\"\xc1\x01\n" +
 	"\vRedisImport\x12)\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x15.driftkv.v1.RedisTypeR\x04type\x12+\n" +
 	"\aentries\x18\x02 \x03(\v2\x11.driftkv.v1.EntryR\aentries\x12\"\n" +
 	"\rexpires_at_ms\x18\x03 \x01(\x04R\vexpiresAtMs\x12\x1e\n" +
 	"\n" +
 	"overwrites\x18\x04 \x01(\bR\n" +
-	"overwrites\"\x9a\x01\n" +
+	"overwrites\x12\x16\n" +
+	"\x06offset\x18\x05 \x01(\rR\x06offset\"\x9a\x01\n" +
 	"\x06Change\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x03put\x18\x02 \x01(\fH\x00R\x03put\x12\x12\n" +

@@ -17,8 +17,12 @@ pub const PARTITIONS_MAX: u32 = 65_536;
 pub const KEY_BYTES_CEILING: u32 = 30 << 10;
 /// The largest `value_bytes_max`.
 pub const VALUE_BYTES_CEILING: u32 = 16 << 20;
-/// The largest `names_max`. Each update sends and writes the whole map.
-pub const NAMES_CEILING: u32 = 10_000;
+/// The most names that a user can allow.
+pub const NAMES_CEILING: u32 = 250_000;
+/// The largest `names_max`. Each write of a key that cannot become large sends and writes all of it.
+const SMALL_NAMES_CEILING: u32 = 10_000;
+/// The largest `state_bytes_max`. Such a state still fits into one message when it must travel whole.
+pub const LARGE_STATE_BYTES_CEILING: u32 = 48 << 20;
 /// The longest time to live: a hundred years.
 pub const TTL_MS_MAX: u64 = 36_500 * 86_400_000;
 /// The largest `hint_bytes_max`: 1 PiB.
@@ -40,11 +44,26 @@ pub struct Limits {
     pub siblings_max: u32,
     /// The most bytes of hints that one node keeps for another.
     pub hint_bytes_max: u64,
-    /// The most names of a map. An update that would add one more is refused.
+    /// The most names of a map or a Redis key that cannot become large. A write that would add one more is refused.
     pub names_max: u32,
+    /// The same for one that can. A user sets both at once.
+    pub members_max: u32,
+    /// The most bytes that the state of such a key takes.
+    pub state_bytes_max: u32,
 }
 
 impl Limits {
+    /// These limits with the `names_max` that a user has set, if any.
+    pub fn with_names_max(self, names_max: Option<u32>) -> Limits {
+        names_max.map_or(self, |max| Limits { names_max: max.min(SMALL_NAMES_CEILING), members_max: max, ..self })
+    }
+
+    /// The `names_max` that a user has set, if any.
+    pub fn given_names_max(self) -> Option<u32> {
+        let usual = Limits::default();
+        ((self.names_max, self.members_max) != (usual.names_max, usual.members_max)).then_some(self.members_max)
+    }
+
     /// How far an import may let a key grow. An export can exceed the limits, because each side of a cut may have
     /// reached them.
     pub fn for_imports(self) -> Limits {
@@ -53,6 +72,8 @@ impl Limits {
         Limits {
             siblings_max: self.siblings_max.saturating_mul(FACTOR).min(values_max),
             names_max: self.names_max.saturating_mul(FACTOR),
+            members_max: self.members_max.saturating_mul(FACTOR),
+            state_bytes_max: self.state_bytes_max.saturating_add(self.state_bytes_max / 4),
             value_bytes_max: self.value_bytes_max.saturating_mul(FACTOR.min(values_max)),
             ..self
         }
@@ -67,6 +88,8 @@ impl Default for Limits {
             siblings_max: 100,
             hint_bytes_max: 256 << 20,
             names_max: 1_000,
+            members_max: NAMES_CEILING,
+            state_bytes_max: LARGE_STATE_BYTES_CEILING,
         }
     }
 }
@@ -145,6 +168,7 @@ pub enum Field {
     SiblingsMax,
     HintBytesMax,
     NamesMax,
+    StateBytesMax,
 }
 
 impl Field {
@@ -161,6 +185,7 @@ impl Field {
             Field::SiblingsMax => "limits.siblings_max",
             Field::HintBytesMax => "limits.hint_bytes_max",
             Field::NamesMax => "limits.names_max",
+            Field::StateBytesMax => "limits.state_bytes_max",
         }
     }
 
@@ -177,6 +202,7 @@ impl Field {
             Field::SiblingsMax => "limits.siblingsMax",
             Field::HintBytesMax => "limits.hintBytesMax",
             Field::NamesMax => "limits.namesMax",
+            Field::StateBytesMax => "limits.stateBytesMax",
         }
     }
 }
@@ -312,7 +338,8 @@ impl ClusterConfig {
             (Field::ValueBytesMax, limits.value_bytes_max.into(), VALUE_BYTES_CEILING.into()),
             (Field::SiblingsMax, limits.siblings_max.into(), u32::MAX.into()),
             (Field::HintBytesMax, limits.hint_bytes_max, HINT_BYTES_CEILING),
-            (Field::NamesMax, limits.names_max.into(), NAMES_CEILING.into()),
+            (Field::NamesMax, limits.members_max.into(), NAMES_CEILING.into()),
+            (Field::StateBytesMax, limits.state_bytes_max.into(), LARGE_STATE_BYTES_CEILING.into()),
         ];
         for (field, value, max) in ranges {
             if !(1..=max).contains(&value) {
@@ -416,6 +443,8 @@ mod tests {
                 siblings_max: 0,
                 hint_bytes_max: 0,
                 names_max: 0,
+                members_max: 0,
+                ..Limits::default()
             };
         });
         assert_eq!(all.len(), 7, "{all:?}");

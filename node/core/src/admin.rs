@@ -166,6 +166,7 @@ impl Node {
             survey: self.surveys.status(&self.shared),
             index: self.admission.index.status(),
             shared_pops: self.shared.shared_pops.clone(),
+            large_cache_bytes: self.shared.paged.size() as u64,
             large_keys: self.shared.large_keys(),
             quotas: self.quotas.usage(&self.shared),
             caches: eviction::status(&self.shared, &self.quotas),

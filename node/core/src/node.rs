@@ -23,6 +23,7 @@
 mod inbound;
 mod leader;
 mod operations;
+mod preload;
 mod reads;
 mod reaping;
 mod rebalancing;
@@ -55,6 +56,7 @@ use crate::repair::reap::Reaping;
 use crate::repair::reclaim::Reclaiming;
 use crate::repair::regions::Regions;
 use crate::serve::admission::DiskAdmission;
+use crate::serve::catch_up::CatchUps;
 use crate::serve::coordinator::{FetchOp, Forwards, PutOp};
 use crate::serve::handover::Handover;
 use crate::serve::hedge::Hedge;
@@ -68,6 +70,7 @@ use crate::shared::learned::Learned;
 use crate::shared::operation::Operation;
 use crate::shared::outbox::{Outbox, Release};
 use crate::shared::peers::Peers;
+pub use preload::{Preload, Preloaded};
 pub use reads::{Reads, Wanted};
 
 /// About the most that one tick writes to remove old deduplication records.
@@ -90,6 +93,7 @@ pub struct Node {
     pub(crate) listings: Listings,
     pub(crate) watches: Watches,
     pub(crate) handover: Handover,
+    pub(crate) catch_ups: CatchUps,
     pub(crate) hints: Hints,
     pub(crate) antientropy: AntiEntropy,
     pub(crate) healing: Healing,
@@ -142,6 +146,7 @@ impl Node {
             listings: Listings::default(),
             watches: Watches::default(),
             handover: Handover::default(),
+            catch_ups: CatchUps::default(),
             fetches: BTreeMap::new(),
             puts: BTreeMap::new(),
             forwards: Forwards::default(),

@@ -13,6 +13,7 @@
 //! - `hedge`: when a get asks one more owner
 
 pub mod admission;
+pub(crate) mod catch_up;
 pub(crate) mod coordinator;
 mod cost;
 pub(crate) mod expired;

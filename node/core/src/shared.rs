@@ -11,6 +11,7 @@
 //! - `learned`: what this node remembers of them on its disk
 //! - `clocks`, `caches`: which time the members agree on, and what is evicted
 //! - `large_keys`: which keys are near a limit
+//! - `paged`: which large keys are in memory
 //! - `links`: which other regions answer
 //! - `respond`, `pace`: how requests are answered, and how fast
 //! - `rows`, `forwarded`: by which row of the layout a request goes, and the bytes of a forwarded one
@@ -31,6 +32,7 @@ pub mod message;
 pub(crate) mod operation;
 pub(crate) mod outbox;
 pub(crate) mod pace;
+pub(crate) mod paged;
 mod partitions;
 pub(crate) mod peers;
 mod respond;
@@ -86,6 +88,7 @@ pub(crate) struct Shared {
     pub(crate) boot_commit: CommitNo,
     pub(crate) pace: Pace,
     large_keys: LargeKeys,
+    pub(crate) paged: paged::PagedCache,
     pub(crate) has_passed_fence: bool,
     /// Whether this node is shutting down, and takes no more requests.
     pub(crate) is_stopping: bool,
@@ -123,6 +126,7 @@ impl Shared {
             boot_commit: CommitNo(u64::MAX),
             pace: Pace::default(),
             large_keys: LargeKeys::default(),
+            paged: Default::default(),
             has_passed_fence: false,
             is_stopping: false,
             hold: None,

@@ -201,10 +201,14 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_SIBLINGS_MAX", help_heading = LIMITS, value_name = "SIBLINGS",
           default_value_t = limits().siblings_max)]
     pub siblings_max: u32,
-    /// Most names in one map. An update that would add more is refused
-    #[arg(long, env = "DRIFTKV_NAMES_MAX", help_heading = LIMITS, value_name = "NAMES",
-          default_value_t = limits().names_max)]
-    pub names_max: u32,
+    /// Most names in one map, and most members of a Redis key. By default that is 250000, and 1000 with a leader. With
+    /// a leader, more than 10000 have no effect
+    #[arg(long, env = "DRIFTKV_NAMES_MAX", help_heading = LIMITS, value_name = "NAMES")]
+    pub names_max: Option<u32>,
+    /// Most bytes that one map or Redis key takes on a node, with about 70 for each name besides its own
+    #[arg(long, env = "DRIFTKV_STATE_BYTES_MAX", help_heading = LIMITS, value_name = "BYTES",
+          value_parser = size::parse::<u32>, default_value_t = limits().state_bytes_max)]
+    pub state_bytes_max: u32,
     /// Most hints that this node keeps for each other node
     #[arg(long, env = "DRIFTKV_HINT_BYTES_MAX", help_heading = LIMITS, value_name = "BYTES",
           value_parser = size::parse::<u64>, default_value_t = limits().hint_bytes_max)]
@@ -269,6 +273,11 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_INDEX_BYTES_MAX", help_heading = WORK, value_name = "BYTES",
           value_parser = size::parse::<u64>)]
     pub index_bytes_max: Option<u64>,
+    /// Most memory for the large maps and Redis keys that are in use. Others are read from the disk again. By default
+    /// it is an eighth of the memory limit of the process, or else of the machine
+    #[arg(long, env = "DRIFTKV_LARGE_CACHE_BYTES", help_heading = WORK, value_name = "BYTES",
+          value_parser = size::parse::<u64>)]
+    pub large_cache_bytes: Option<u64>,
     /// Has no effect. It is accepted so that older configurations keep working
     #[arg(long, env = "DRIFTKV_MEMTABLE_BYTES", help_heading = WORK, value_name = "BYTES",
           value_parser = size::parse::<u64>)]

@@ -76,6 +76,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         in_flight_max: flags.in_flight_max,
         connections_max: flags.connections_max,
         index_bytes_max: flags.index_bytes_max.or_else(|| Some(memory::allowed()? / 2)).unwrap_or(u64::MAX),
+        large_cache_bytes: flags.large_cache_bytes.or_else(|| Some(memory::allowed()? / 8)),
         ignored: ignored.into_iter().filter_map(|(flag, value)| value.map(|_| flag)).collect(),
         allow_faults: flags.allow_faults,
         region_delay_ms: flags.region_delay.map_or(0, |span| span.0),
@@ -103,9 +104,11 @@ fn cluster(flags: &Flags) -> ClusterConfig {
             key_bytes_max: flags.key_bytes_max,
             value_bytes_max: flags.value_bytes_max,
             siblings_max: flags.siblings_max,
-            names_max: flags.names_max,
             hint_bytes_max: flags.hint_bytes_max,
-        },
+            state_bytes_max: flags.state_bytes_max,
+            ..Limits::default()
+        }
+        .with_names_max(flags.names_max),
     }
 }
 
@@ -126,6 +129,7 @@ pub fn flag_name(field: Field) -> &'static str {
         Field::ValueBytesMax => "--value-bytes-max",
         Field::SiblingsMax => "--siblings-max",
         Field::NamesMax => "--names-max",
+        Field::StateBytesMax => "--state-bytes-max",
         Field::HintBytesMax => "--hint-bytes-max",
     }
 }

@@ -259,7 +259,7 @@ impl Engine {
         let now = self.clock.time(at);
         let mut arrived = Vec::with_capacity(jobs.len());
         arrived.extend(jobs.drain(..).filter_map(|job| self.input(job, at)));
-        let (mut inputs, headroom) = self.parking.admit(arrived, &self.node, &mut self.store);
+        let (mut inputs, headroom) = self.parking.admit(arrived, &mut self.node, &mut self.store);
         self.look_at_log(headroom);
         let has_jobs = !inputs.is_empty();
         let is_tick = now >= self.tick_due.min(self.node.next_wake());

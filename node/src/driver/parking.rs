@@ -11,7 +11,8 @@ use driftkv_core::effect::Input;
 use driftkv_core::node::Node;
 
 use super::readers::Readers;
-use crate::store::disk::{DiskStore, Fetched, Headroom};
+use crate::store::disk::{DiskStore, Headroom};
+use crate::store::uncached::Read;
 
 /// How many inputs may wait for their records. The engine reads for further ones itself, which slows all senders.
 const READING_MAX: usize = 4_096;
@@ -20,6 +21,8 @@ const READING_MAX: usize = 4_096;
 struct Parked {
     input: Input,
     written_bytes: u64,
+    /// Whether a large key is being loaded for it.
+    is_loading: bool,
 }
 
 /// The inputs that wait.
@@ -30,7 +33,10 @@ pub(super) struct Parking {
     /// Whether one of them is the tick that follows a prefetch.
     is_prefetching: bool,
     /// The result for which the engine has woken.
-    read: Option<(Parked, Fetched)>,
+    read: Option<(Parked, Read)>,
+    /// Set while a large key is being loaded. That takes much memory, so these inputs wait with theirs. They count as
+    /// reading.
+    loading: Option<Vec<Input>>,
     /// Those that wait for space, in the order of their arrival.
     writes: VecDeque<Parked>,
     writes_bytes: u64,
@@ -40,29 +46,44 @@ impl Parking {
     /// Errors: the system cannot start another thread.
     pub(super) fn start(store: &DiskStore) -> io::Result<Parking> {
         let readers = Readers::start(&store.reader())?;
-        Ok(Parking { readers, reading: 0, is_prefetching: false, read: None, writes: VecDeque::new(), writes_bytes: 0 })
+        let (loading, writes) = Default::default();
+        Ok(Parking { readers, reading: 0, is_prefetching: false, read: None, loading, writes, writes_bytes: 0 })
     }
 
     /// Returns the inputs for the next batch, of those that have just arrived and those that have waited, and the
     /// space that the log has for them.
-    pub(super) fn admit(&mut self, arrived: Vec<Input>, node: &Node, store: &mut DiskStore) -> (Vec<Input>, Headroom) {
+    pub(super) fn admit(
+        &mut self,
+        arrived: Vec<Input>,
+        node: &mut Node,
+        store: &mut DiskStore,
+    ) -> (Vec<Input>, Headroom) {
         let mut ready: Vec<Parked> = Vec::with_capacity(self.writes.len() + arrived.len());
         ready.extend(self.writes.drain(..));
-        for (parked, fetched) in self.read.take().into_iter().chain(self.readers.ready()) {
+        let mut waited = Vec::new();
+        for (parked, Read { fetched, large }) in self.read.take().into_iter().chain(self.readers.ready()) {
             self.reading -= 1;
             self.is_prefetching &= !matches!(parked.input, Input::Tick);
             store.keep(fetched);
+            large.into_iter().for_each(|large| node.keep_preloaded(store, *large));
+            waited.extend(self.loading.take_if(|_| parked.is_loading).into_iter().flatten());
             ready.push(parked);
         }
-        for input in arrived {
+        self.reading -= waited.len();
+        for input in waited.into_iter().chain(arrived) {
             let reads = node.reads_of(&input, store);
-            let parked = Parked { input, written_bytes: reads.written_bytes };
-            match store.fetch_cached(reads).filter(|_| self.reading < READING_MAX) {
-                Some(uncached) => {
-                    self.reading += 1;
+            let parked = Parked { input, written_bytes: reads.written_bytes, is_loading: reads.large.is_some() };
+            let Some(uncached) = store.fetch_cached(reads).filter(|_| self.reading < READING_MAX) else {
+                ready.push(parked);
+                continue;
+            };
+            self.reading += 1;
+            match &mut self.loading {
+                Some(waiting) if parked.is_loading => waiting.push(parked.input),
+                loading => {
+                    *loading = loading.take().or(parked.is_loading.then(Vec::new));
                     self.readers.order(parked, uncached);
                 }
-                None => ready.push(parked),
             }
         }
         self.within_space(ready, store)
@@ -91,7 +112,7 @@ impl Parking {
     pub(super) fn prefetch(&mut self, store: &mut DiskStore) {
         if let Some(missed) = store.take_missed().filter(|_| !self.is_prefetching) {
             (self.reading, self.is_prefetching) = (self.reading + 1, true);
-            self.readers.order(Parked { input: Input::Tick, written_bytes: 0 }, missed);
+            self.readers.order(Parked { input: Input::Tick, written_bytes: 0, is_loading: false }, missed);
         }
     }
 

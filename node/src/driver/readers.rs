@@ -6,10 +6,10 @@ use std::sync::mpsc as std_mpsc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-use driftkv_log::{Fetched, Reader};
+use driftkv_log::Reader;
 use tokio::sync::mpsc;
 
-use crate::store::uncached::Uncached;
+use crate::store::uncached::{Read, Uncached};
 
 /// So many reads of single keys can wait for the disk at once.
 const KEY_THREADS: usize = 8;
@@ -25,7 +25,7 @@ type Order<T> = (T, Uncached);
 pub(super) struct Readers<T> {
     keys: std_mpsc::Sender<Order<T>>,
     scans: std_mpsc::Sender<Order<T>>,
-    results: mpsc::Receiver<(T, Fetched)>,
+    results: mpsc::Receiver<(T, Read)>,
 }
 
 impl<T: Send + 'static> Readers<T> {
@@ -40,7 +40,7 @@ impl<T: Send + 'static> Readers<T> {
                 let next = move || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
                 thread::Builder::new().name(name.to_owned()).spawn(move || {
                     while let Ok((waiting, wanted)) = next()
-                        && done.blocking_send((waiting, wanted.fetch(&reader))).is_ok()
+                        && done.blocking_send((waiting, wanted.read(&reader))).is_ok()
                     {}
                 })?;
             }
@@ -56,7 +56,7 @@ impl<T: Send + 'static> Readers<T> {
     }
 
     /// Waits for the next result. It is cancel safe.
-    pub(super) async fn next(&mut self) -> (T, Fetched) {
+    pub(super) async fn next(&mut self) -> (T, Read) {
         match self.results.recv().await {
             Some(result) => result,
             None => std::future::pending().await,
@@ -64,7 +64,7 @@ impl<T: Send + 'static> Readers<T> {
     }
 
     /// The results that are there now.
-    pub(super) fn ready(&mut self) -> impl Iterator<Item = (T, Fetched)> {
+    pub(super) fn ready(&mut self) -> impl Iterator<Item = (T, Read)> {
         std::iter::from_fn(|| self.results.try_recv().ok()).take(RESULTS_MAX)
     }
 }

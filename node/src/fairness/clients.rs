@@ -87,6 +87,8 @@ struct Connection {
     is_http2: AtomicBool,
     /// Whether it waits for the messages of Redis channels. It is not idle then, however long none comes.
     is_subscribed: AtomicBool,
+    /// The same for the element of a blocking pop.
+    is_popping: AtomicBool,
     /// The bytes of replies that it has not read.
     replies: AtomicUsize,
     /// How many of its calls read nothing now, and about how many bytes it has sent them since.
@@ -158,6 +160,7 @@ impl Clients {
             is_closed,
             is_http2,
             is_subscribed,
+            is_popping: AtomicBool::new(false),
             replies,
             blocked,
             requests,
@@ -282,8 +285,7 @@ impl Client {
             let count = |user: &str| sums.get(user).copied().unwrap_or(0);
             let others =
                 open.clients.values().filter(|other| other.seats() > 0 && count(other.user()) > count(user) + 1);
-            let idleness =
-                |other: &Client| (!other.0.is_subscribed.load(Relaxed), u64::MAX - other.0.progress_ms.load(Relaxed));
+            let idleness = |other: &Client| (!other.waits(), u64::MAX - other.0.progress_ms.load(Relaxed));
             let idlest = others.max_by_key(|other| (count(other.user()), idleness(other)));
             let Some(idlest) = idlest.cloned() else {
                 self.0.port.refused();
@@ -312,6 +314,15 @@ impl Client {
     /// A subscriber is the last of its user's connections that must make room for another user.
     pub fn set_subscribed(&self, is_subscribed: bool) {
         self.0.is_subscribed.store(is_subscribed, Relaxed);
+    }
+
+    /// The same holds for a connection in a blocking pop.
+    pub fn set_popping(&self, is_popping: bool) {
+        self.0.is_popping.store(is_popping, Relaxed);
+    }
+
+    fn waits(&self) -> bool {
+        self.0.is_subscribed.load(Relaxed) || self.0.is_popping.load(Relaxed)
     }
 
     /// The connection has ended.

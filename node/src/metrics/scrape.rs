@@ -179,7 +179,13 @@ fn register_caches(registry: &mut Registry, caches: &[CacheStatus]) {
 fn register_large_keys(registry: &mut Registry, status: &Status) {
     let near = |limit: &str| (limit.to_owned(), status.large_keys.iter().filter(|it| it.limit == limit).count() as u64);
     let help = "Maps and Redis keys that have passed three quarters of a limit";
-    registry.register("keys_near_limit", help, family("limit", ["namesMax", "valueBytesMax"].map(near)));
+    registry.register(
+        "keys_near_limit",
+        help,
+        family("limit", ["namesMax", "valueBytesMax", "stateBytesMax"].map(near)),
+    );
+    let help = "The memory of the large keys that are in use";
+    registry.register_with_unit("large_key_cache", help, Unit::Bytes, gauge(status.large_cache_bytes));
 }
 
 fn register_index(registry: &mut Registry, index: IndexStatus) {

@@ -49,6 +49,7 @@ fn status() -> Status {
         caches: Vec::new(),
         quotas: Vec::new(),
         large_keys: Vec::new(),
+        large_cache_bytes: 0,
         shared_pops: Default::default(),
         mark: Default::default(),
         restore_floor: Default::default(),

@@ -202,7 +202,8 @@ impl AuthContext {
             match &request {
                 Request::Get(get) => checked.demand(call, Right::Read, Some(&get.key.bucket_name()))?,
                 Request::Put(put) => {
-                    checked.demand(call, Right::Write, Some(&put.key.bucket_name())).map_err(refusal)?
+                    let right = if put.write.only_reads() { Right::Read } else { Right::Write };
+                    checked.demand(call, right, Some(&put.key.bucket_name())).map_err(refusal)?
                 }
             }
             if let (Request::Put(put), Some(Holder::User { user, .. })) = (&mut request, &checked.holder)

@@ -9,6 +9,7 @@ use driftkv_log::{Entry, Extent, Found, Id, Reader};
 
 use super::disk::{HAS_VALUE, bucket_in};
 use super::ids::DATA;
+use super::pages::Pages;
 
 /// So many buckets are counted apart.
 const BUCKETS_MAX: usize = 65_536;
@@ -127,10 +128,17 @@ fn label_of(entry: &Entry) -> u64 {
     entry.id.print >> 32
 }
 
+/// The entries of all records. Their sizes include their pages.
 pub(super) fn entries(reader: &Reader) -> impl Iterator<Item = Entry> {
-    let mut next = Some(Id { keyspace: DATA, ..Id::default() });
+    let pages = Pages::of(reader);
+    entries_between(reader, Id { keyspace: DATA, ..Id::default() }, Id::last_of(DATA))
+        .map(move |head| pages.add_to(head))
+}
+
+pub(super) fn entries_between(reader: &Reader, first: Id, last: Id) -> impl Iterator<Item = Entry> {
+    let mut next = Some(first);
     let step = move || {
-        let entries = reader.entries(next?, Id::last_of(DATA), STEP_ENTRIES + 1);
+        let entries = reader.entries(next?, last, STEP_ENTRIES + 1);
         next = entries.get(STEP_ENTRIES).map(|entry| entry.id);
         Some(entries.into_iter().take(STEP_ENTRIES))
     };

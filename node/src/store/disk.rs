@@ -9,8 +9,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use driftkv_core::id::CommitNo;
 use driftkv_core::node::Reads;
-use driftkv_core::record::{PREFIX_BYTES_MAX, Record, describe};
-use driftkv_core::store::{Description, Entry, Found, Head, Pair, RecordId, Space, Store, StoreError};
+use driftkv_core::record::{PREFIX_BYTES_MAX, Record, assemble, describe, is_paged};
+use driftkv_core::store::{
+    Description, Entry, Found, Head, PageChanges, PagedRecord, Pair, RecordId, Space, Store, StoreError,
+};
 use driftkv_core::tree::item_hash;
 use driftkv_log::{Disk, Extent, Folder, Id, Keyspace, Log, OnDamage, Options, Reader, Stats};
 pub use driftkv_log::{Fetched, Headroom, Written};
@@ -18,6 +20,7 @@ pub use driftkv_log::{Fetched, Headroom, Written};
 use super::dir::{self, DataDir};
 use super::files::{self, LOG};
 use super::ids::{DATA, log_id, record_id};
+use super::pages::{self, Pages};
 use super::progress::{Phase, Progress};
 pub use super::syncer::Syncer;
 use super::syncer::failed;
@@ -27,7 +30,12 @@ use super::{LOST, NOT_LOST, anew, convert, volume};
 /// The keyspaces of `Meta`, `Data`, `Hints` and `Backlog`. The keys of `Data` begin with their hash. Hints begin with their
 /// target, pending keys with their region, and `Meta` with a word.
 const KEYSPACES: [Keyspace; 4] = [
-    Keyspace { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: on_damage_to_meta },
+    Keyspace {
+        is_grouped: true,
+        describe: |key, _| (pages::tag_of(key), 0),
+        labelled: None,
+        on_damage: on_damage_to_meta,
+    },
     Keyspace { is_grouped: false, describe: tag_and_flags, labelled: Some(bucket_in), on_damage: |_| OnDamage::Report },
     Keyspace { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: |_| OnDamage::Forget },
     Keyspace { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: |_| OnDamage::Forget },
@@ -75,6 +83,7 @@ pub enum OpenError {
 /// The store of one node. It belongs to the engine.
 pub struct DiskStore {
     pub(super) log: Log,
+    pages: Pages,
     /// The records that a prefetch has not found in the cache.
     missed: RefCell<BTreeSet<Id>>,
 }
@@ -100,7 +109,11 @@ impl Forgotten {
 
 /// Deduplication records are many, and their loss only costs the recognition of retries.
 fn on_damage_to_meta(group: u64) -> OnDamage {
-    if group.to_be_bytes().starts_with(b"note") { OnDamage::Forget } else { OnDamage::UseMirror }
+    match group.to_be_bytes() {
+        pages::GROUP => OnDamage::Report,
+        [b'n', b'o', b't', b'e', ..] => OnDamage::Forget,
+        _ => OnDamage::UseMirror,
+    }
 }
 
 fn tag_and_flags(key: &[u8], record: &[u8]) -> (u64, u8) {
@@ -215,17 +228,59 @@ impl Store for DiskStore {
     }
 
     fn record(&self, key: &[u8]) -> Result<Found<Bytes>, StoreError> {
-        found(self.log.get(DATA, key), |record| record)
+        Ok(match found(self.log.get(DATA, key), |record| record)? {
+            Found::Whole(head) if is_paged(&head) => match self.read(self.id_of(key))? {
+                Found::Whole((_, record)) => Found::Whole(record),
+                Found::Damaged(entry) => Found::Damaged(entry),
+                Found::Absent => Found::Absent,
+            },
+            other => other,
+        })
     }
 
     fn read(&self, id: RecordId) -> Result<Found<Pair>, StoreError> {
+        Ok(match self.paged(id, true)? {
+            Found::Whole(PagedRecord { key, head, pages }) if is_paged(&head) => {
+                Found::Whole((key, assemble(&head, &pages)))
+            }
+            Found::Whole(PagedRecord { key, head, .. }) => Found::Whole((key, head)),
+            Found::Damaged(entry) => Found::Damaged(entry),
+            Found::Absent => Found::Absent,
+        })
+    }
+
+    fn is_paged(&self, id: RecordId) -> bool {
+        self.pages.bytes(log_id(id)).is_some()
+    }
+
+    fn paged(&self, id: RecordId, wants_pages: bool) -> Result<Found<PagedRecord>, StoreError> {
+        let pages = match self.is_paged(id) {
+            true if self.damaged_by_pages().contains(&log_id(id)) => None,
+            true if wants_pages => pages::read(&self.log, log_id(id)).map_err(failed("reading"))?,
+            _ => Some(Vec::new()),
+        };
+        let Some(pages) = pages else {
+            return Ok(self
+                .entry(id)
+                .map_or(Found::Absent, |entry| Found::Damaged(Entry { is_damaged: true, ..entry })));
+        };
         // Whoever keeps the key must not keep the whole record with it.
-        found(self.log.read(log_id(id), Extent::Whole), |(key, record)| (Bytes::copy_from_slice(&key), record))
+        let record = |(key, head): Pair| PagedRecord { key: Bytes::copy_from_slice(&key), head, pages };
+        found(self.log.read(log_id(id), Extent::Whole), record)
+    }
+
+    fn put_paged(&mut self, key: Bytes, head: Bytes, changes: PageChanges, _: &dyn Fn() -> Bytes) {
+        let id = self.log.id(DATA, &key);
+        self.pages.write(&mut self.log, id, changes);
+        self.log.put(DATA, key, head);
     }
 
     fn head(&self, id: RecordId) -> Result<Found<Head>, StoreError> {
         let head = |(key, record): Pair| Record::head(&key, &record);
-        let indexed = self.entry(id).map(|entry| entry.description.item_hash);
+        let indexed = match self.entry(id) {
+            Some(entry) if entry.is_damaged => return Ok(Found::Damaged(entry)),
+            entry => entry.map(|entry| entry.description.item_hash),
+        };
         match found(self.log.read(log_id(id), Extent::Start), head)? {
             // The checksum needs the whole record.
             Found::Whole(Head { key, hash, .. }) if indexed != Some(item_hash(&key, hash)) => {
@@ -248,20 +303,24 @@ impl Store for DiskStore {
     }
 
     fn entry(&self, id: RecordId) -> Option<Entry> {
-        self.log.entry(log_id(id)).map(entry)
+        self.log.entry(log_id(id)).map(|found| self.with_pages(found))
     }
 
     fn entries(&self, from: RecordId, last: u64, limit: usize) -> Vec<Entry> {
         let last = Id { keyspace: DATA, group: 0, prefix: last, print: u64::MAX };
-        self.log.entries(log_id(from), last, limit).into_iter().map(entry).collect()
+        self.log.entries(log_id(from), last, limit).into_iter().map(|found| self.with_pages(found)).collect()
     }
 
     fn damaged(&self, from: RecordId, limit: usize) -> Vec<Entry> {
-        self.log.damaged(log_id(from), limit).into_iter().map(entry).collect()
+        let heads = self.log.damaged(log_id(from), limit).into_iter().map(|head| head.id);
+        let all: BTreeSet<Id> =
+            heads.chain(self.damaged_by_pages().into_iter().filter(|id| *id >= log_id(from))).collect();
+        all.into_iter().take(limit).filter_map(|id| self.entry(record_id(id))).collect()
     }
 
     fn damaged_count(&self) -> u64 {
-        self.log.damaged_count(DATA)
+        let is_whole = |id: &&Id| self.log.entry(**id).is_some_and(|head| !head.is_damaged);
+        self.log.damaged_count(DATA) + self.damaged_by_pages().iter().filter(is_whole).count() as u64
     }
 
     fn lost_hints(&self) -> u64 {
@@ -273,15 +332,19 @@ impl Store for DiskStore {
     }
 
     fn discard(&mut self, id: RecordId) {
-        self.log.delete(log_id(id));
+        self.remove(log_id(id));
     }
 
     fn put(&mut self, space: Space, key: Bytes, value: Bytes) {
+        if space == Space::Data && !self.pages.is_empty() {
+            let id = self.log.id(DATA, &key);
+            self.pages.delete(&mut self.log, id);
+        }
         self.log.put(keyspace(space), key, value);
     }
 
     fn delete(&mut self, space: Space, key: Bytes) {
-        self.log.delete(self.log.id(keyspace(space), &key));
+        self.remove(self.log.id(keyspace(space), &key));
     }
 
     fn scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
@@ -290,12 +353,12 @@ impl Store for DiskStore {
 
     fn delete_range(&mut self, space: Space, from: &[u8], to: &[u8], limit: usize) -> usize {
         let ids = self.log.ids(keyspace(space), from, Some(to), limit);
-        ids.iter().for_each(|id| self.log.delete(*id));
+        ids.iter().for_each(|id| self.remove(*id));
         ids.len()
     }
 
     fn prefetch(&self, ids: &[RecordId]) -> bool {
-        self.are_cached(ids.iter().copied().map(log_id))
+        self.are_cached(ids.iter().flat_map(|id| self.with_page_ids(*id)))
     }
 
     fn prefetch_scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> bool {
@@ -314,7 +377,27 @@ impl Store for DiskStore {
 
 impl DiskStore {
     pub(super) fn new(log: Log) -> DiskStore {
-        DiskStore { log, missed: RefCell::default() }
+        DiskStore { pages: Pages::of(log.reader()), log, missed: RefCell::default() }
+    }
+
+    fn remove(&mut self, id: Id) {
+        self.pages.delete(&mut self.log, id);
+        self.log.delete(id);
+    }
+
+    fn with_pages(&self, head: driftkv_log::Entry) -> Entry {
+        let has_damaged_page = self.pages.bytes(head.id).is_some() && self.damaged_by_pages().contains(&head.id);
+        entry(driftkv_log::Entry { is_damaged: head.is_damaged || has_damaged_page, ..self.pages.add_to(head) })
+    }
+
+    fn damaged_by_pages(&self) -> BTreeSet<Id> {
+        if self.pages.is_empty() { BTreeSet::new() } else { pages::damaged_heads(&self.log) }
+    }
+
+    /// The id of a record, and those of its pages.
+    fn with_page_ids(&self, id: RecordId) -> impl Iterator<Item = Id> {
+        let pages = self.is_paged(id).then(|| pages::entries_of(&self.log, log_id(id)));
+        std::iter::once(log_id(id)).chain(pages.into_iter().flatten().map(|page| page.id))
     }
 
     fn are_cached(&self, ids: impl IntoIterator<Item = Id>) -> bool {
@@ -326,7 +409,7 @@ impl DiskStore {
     /// Takes out what the prefetches since the last call have left for another thread.
     pub fn take_missed(&mut self) -> Option<Uncached> {
         let ids: Vec<_> = self.missed.take().into_iter().map(|id| (id, Extent::Whole)).collect();
-        (!ids.is_empty()).then_some(Uncached { ids, if_wanted: None, is_scan: true })
+        (!ids.is_empty()).then_some(Uncached { ids, if_wanted: None, large: None, is_scan: true })
     }
 
     /// The size of the keys and values that are committed and not yet durable.
@@ -347,11 +430,12 @@ impl DiskStore {
     /// Reads those of `reads` for the open batch that need no waiting, and returns what is left for another thread.
     /// That is all of a scan, because even its reads from the cache would delay the batch.
     pub fn fetch_cached(&mut self, reads: Reads) -> Option<Uncached> {
-        let records = reads.records.iter().map(|id| (log_id(*id), Extent::Whole));
+        let records = reads.records.iter().flat_map(|id| self.with_page_ids(*id)).map(|id| (id, Extent::Whole));
         let hints = reads.hints.iter().map(|key| (self.log.id(keyspace(Space::Hints), key), Extent::Whole));
         let all = records.chain(hints).chain(reads.heads.iter().map(|id| (log_id(*id), Extent::Start)));
         let ids: Vec<_> = all.filter(|(id, extent)| reads.is_scan || !self.log.fetch_cached(*id, *extent)).collect();
-        (!ids.is_empty()).then_some(Uncached { ids, if_wanted: reads.if_wanted, is_scan: reads.is_scan })
+        let Reads { if_wanted, large, is_scan, .. } = reads;
+        (!ids.is_empty() || large.is_some()).then_some(Uncached { ids, if_wanted, large, is_scan })
     }
 
     /// Keeps what another thread has read until the end of the open batch.

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 
 use driftkv_core::id::Key;
-use driftkv_core::record::Record;
-use driftkv_core::redis::{self, Value};
+use driftkv_core::record::{Record, is_paged};
+use driftkv_core::redis;
 use driftkv_log::{Entry, Extent, Found, Reader};
 
 use super::buckets::entries;
@@ -46,18 +46,24 @@ pub(super) fn estimate(reader: &Reader, buckets: &[&str], is_led: bool, wall_ms:
         let Some(sample) = samples.get_mut(&record_id(entry.id).label) else { continue };
         sample.records += 1;
         if sample.read_records < SAMPLE_RECORDS_MAX && sample.read_bytes < SAMPLE_BYTES_MAX {
-            (sample.read_records, sample.read_bytes) = (sample.read_records + 1, sample.read_bytes + entry.bytes);
-            let value = read(reader, &entry, is_led, wall_ms);
-            sample.ttls_ms.extend(value.map(|value| value.expires_ms.map(|at_ms| at_ms.saturating_sub(wall_ms))));
+            let (expiry, bytes) = read(reader, &entry, is_led, wall_ms).unwrap_or_default();
+            (sample.read_records, sample.read_bytes) = (sample.read_records + 1, sample.read_bytes + bytes as u64);
+            sample.ttls_ms.extend(expiry.map(|expires_ms| expires_ms.map(|at_ms| at_ms.saturating_sub(wall_ms))));
         }
     }
     labels().map(|label| samples.get(&label).map(Sample::extrapolate).unwrap_or_default()).collect()
 }
 
-fn read(reader: &Reader, entry: &Entry, is_led: bool, wall_ms: u64) -> Option<Value> {
+/// The expiry of the Redis key in this record if there is one, and how many bytes were read. A large key counts as
+/// one without an expiry, because only its pages know better.
+fn read(reader: &Reader, entry: &Entry, is_led: bool, wall_ms: u64) -> Option<(Option<Option<u64>>, usize)> {
     let Found::Whole((place, record)) = reader.read(entry.id, Extent::Whole).ok()? else { return None };
-    Key::from_storage_key(&place).filter(Key::is_redis)?;
-    redis::read(&Record::decode(&place, record).ok()?.state, is_led, wall_ms).value
+    let (bytes, is_redis) = (record.len(), Key::from_storage_key(&place).is_some_and(|key| key.is_redis()));
+    if !is_redis || is_paged(&record) {
+        return Some((is_redis.then_some(None), bytes));
+    }
+    let value = redis::read(&Record::decode(&place, record).ok()?.state, is_led, wall_ms).value;
+    Some((value.map(|value| value.expires_ms), bytes))
 }
 
 impl Sample {

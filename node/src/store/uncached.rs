@@ -1,24 +1,44 @@
 //! Reads that may wait for the disk, and that another thread therefore does for the engine.
 
 use driftkv_core::id::Key;
-use driftkv_core::node::Wanted;
+use driftkv_core::node::{Preload, Preloaded, Wanted};
 use driftkv_core::record::Record;
 use driftkv_log::{Extent, Fetched, Found, Id, Reader};
 
 use super::ids::log_id;
+use super::pages;
 
 /// What one input needs from the disk.
 #[derive(Debug)]
 pub struct Uncached {
     pub(super) ids: Vec<(Id, Extent)>,
     pub(super) if_wanted: Option<Wanted>,
+    /// The large key that is to be decoded.
+    pub large: Option<Box<Preload>>,
     /// Whether no request for a key waits for it.
     pub is_scan: bool,
 }
 
+/// What that thread has found.
+#[derive(Debug)]
+pub struct Read {
+    /// The records.
+    pub fetched: Fetched,
+    /// The large key.
+    pub large: Option<Box<Preloaded>>,
+}
+
 impl Uncached {
     /// Blocks until all of it is read.
-    pub fn fetch(self, reader: &Reader) -> Fetched {
+    pub fn read(mut self, reader: &Reader) -> Read {
+        let load = |preload: Box<Preload>| {
+            let head = log_id(preload.id);
+            preload.run(|| pages::read_durable(reader, head)).map(Box::new)
+        };
+        Read { large: self.large.take().and_then(load), fetched: self.fetch(reader) }
+    }
+
+    fn fetch(self, reader: &Reader) -> Fetched {
         let mut fetched = reader.fetch(&self.ids);
         let Some(Wanted { records, filter, bytes_max }) = self.if_wanted else { return fetched };
         let (mut whole, mut bytes) = (Vec::new(), 0);

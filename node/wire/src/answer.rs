@@ -115,7 +115,7 @@ fn of_redis(outcome: Outcome, reply: v1::MapReply) -> Wire {
         }
         Outcome::Ran(replies) => Wire::Map(v1::MapReply { was_kept: replies == [Frame::Integer(0)], ..reply }),
         Outcome::AppliedBefore => Wire::Map(v1::MapReply { was_applied: true, ..reply }),
-        Outcome::Aborted => Wire::Error(error(&Failure::Conflict)),
+        Outcome::Aborted | Outcome::Large => Wire::Error(error(&Failure::Conflict)),
     }
 }
 

@@ -6,7 +6,8 @@
 use bytes::Bytes;
 use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Request, Watch, Write};
 use driftkv_core::id::{Key, RequestId};
-use driftkv_core::map::{Change, Content, Edit, Update};
+use driftkv_core::map::{self, Change, Content, Edit, Update};
+use driftkv_core::message::Wanted;
 use driftkv_core::redis::{Step, Transaction, Type, Value};
 use driftkv_proto::v1::change::What;
 use driftkv_proto::v1::session_request::Request as SessionRequest;
@@ -62,6 +63,7 @@ pub fn get(get: v1::GetRequest) -> Result<Get, Invalid> {
         max_age_ms: get.max_age_ms,
         r: options.r,
         timeout_ms: options.timeout_ms,
+        wanted: Default::default(),
     })
 }
 
@@ -119,15 +121,23 @@ fn with_options(put: Put, is_retry: bool, options: Option<v1::Options>) -> Put {
     Put { is_retry, r: options.r, w: options.w, timeout_ms: options.timeout_ms, ..put }
 }
 
-/// Reads the request for a map or a Redis key, which is a get of its whole key. [`range`] reads the rest.
+/// Reads the request for a map or a Redis key, whose reply may have more names than [`range`] allows.
 pub fn get_map(request: v1::GetRequest) -> Result<Get, Invalid> {
     if request.is_redis {
         refuse_range(&request, "a Redis key is read whole; only a map has ranges")?;
     }
+    let range = map::NameRange {
+        from: Bytes::copy_from_slice(&request.from),
+        to: Bytes::copy_from_slice(&request.to),
+        is_reverse: request.reverse,
+        limit: request.limit,
+    };
+    let is_whole = range.from.is_empty() && range.to.is_empty() && range.limit == 0;
+    let wanted = if is_whole { Wanted::State } else { Wanted::Names(range) };
     let request = NameRange::new().request(request);
     let (is_redis, get) = (request.is_redis, get(v1::GetRequest { is_redis: false, ..request })?);
     let (bucket, key) = (get.key.bucket().clone(), get.key.key().clone());
-    Ok(Get { key: if is_redis { Key::redis(&bucket, key) } else { Key::map(bucket, key) }, ..get })
+    Ok(Get { key: if is_redis { Key::redis(&bucket, key) } else { Key::map(bucket, key) }, wanted, ..get })
 }
 
 /// Reads the range of a request for a map. No queue counts its bounds while core reads, so their size is limited.
@@ -207,7 +217,11 @@ fn change((index, v1::Change { name, what }): (usize, v1::Change)) -> Result<Cha
     Ok(Change { name, edit })
 }
 
-fn restore(v1::RedisImport { r#type, entries, expires_at_ms, overwrites }: v1::RedisImport) -> Result<Step, Invalid> {
+fn restore(import: v1::RedisImport) -> Result<Step, Invalid> {
+    let v1::RedisImport { r#type, entries, expires_at_ms, overwrites, offset } = import;
+    if offset > 0 && (overwrites || entries.is_empty() || r#type == i32::from(v1::RedisType::String)) {
+        return Err(Invalid::new("redis.offset", "a further part has entries, is no string, and overwrites nothing"));
+    }
     let kind = match v1::RedisType::try_from(r#type) {
         Ok(v1::RedisType::Unspecified) if entries.is_empty() => return Ok(Step::Restore { value: None, overwrites }),
         Ok(v1::RedisType::String) => Type::String,
@@ -229,12 +243,12 @@ fn restore(v1::RedisImport { r#type, entries, expires_at_ms, overwrites }: v1::R
     };
     let expires_ms = (expires_at_ms > 0).then_some(expires_at_ms.min(i64::MAX.cast_unsigned()));
     let fields = entries.into_iter().map(field).collect::<Option<_>>();
-    let Some(value) = fields.and_then(|fields| Value::imported(kind, fields, expires_ms)) else {
+    let Some(value) = fields.and_then(|fields| Value::imported(kind, fields, offset as usize, expires_ms)) else {
         let why = "each needs a name of its own and a value; a string has one with the empty name, a set has empty values, \
             a list has empty names, and a sorted set has numbers as values";
         return Err(Invalid::new("redis.entries", why));
     };
-    Ok(Step::Restore { value: Some(value), overwrites })
+    Ok(if offset > 0 { Step::Extend(value, offset) } else { Step::Restore { value: Some(value), overwrites } })
 }
 
 fn intent(number: i32) -> Result<Intent, Invalid> {

@@ -21,11 +21,14 @@ mod tests;
 pub mod traceparent;
 
 use bytes::Bytes;
+use driftkv_core::causality::Context;
 use driftkv_core::chain::Ballot;
+use driftkv_core::codec::Reader;
 use driftkv_core::config::KEY_BYTES_CEILING;
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RegionId, RequestId};
+use driftkv_core::map::NameRange;
 use driftkv_core::message::{BootMark, Envelope, Fetch, FetchReply, LeadTell, Message, Purpose, Refusal, Replicate};
-use driftkv_core::message::{Handover, Survey};
+use driftkv_core::message::{Handover, Survey, Wanted};
 use driftkv_core::time::Time;
 use driftkv_proto::v1;
 use v1::envelope::Message as Wire;
@@ -322,7 +325,21 @@ fn replicate_from_wire(m: v1::Replicate) -> Result<Replicate, Malformed> {
 }
 
 fn fetch_to_wire(m: Fetch) -> v1::Fetch {
+    let mut bounds = bytes::BytesMut::new();
+    match &m.wanted {
+        Wanted::News(vector) | Wanted::Patch(vector) => vector.write(&mut bounds),
+        Wanted::Names(range) => range.write(&mut bounds),
+        Wanted::State | Wanted::Nothing => {}
+    }
     v1::Fetch {
+        wanted: match m.wanted {
+            Wanted::State => 0,
+            Wanted::Nothing => 1,
+            Wanted::News(_) => 2,
+            Wanted::Patch(_) => 3,
+            Wanted::Names(_) => 4,
+        },
+        bounds: bounds.freeze(),
         op: m.op,
         bucket: m.key.bucket().clone(),
         key: m.key.key().clone(),
@@ -340,7 +357,16 @@ fn fetch_from_wire(m: v1::Fetch) -> Result<Fetch, Malformed> {
         true => None,
         false => Some(request_id(&m.request_id).ok_or(Malformed("fetch: a request id has 16 bytes"))?),
     };
+    let mut bounds = Reader::new(Bytes::copy_from_slice(&m.bounds));
+    let wanted = match m.wanted {
+        1 => Ok(Wanted::Nothing),
+        2 => Context::read(&mut bounds).map(Wanted::News),
+        3 => Context::read(&mut bounds).map(Wanted::Patch),
+        4 => NameRange::read(&mut bounds).map(Wanted::Names),
+        _ => Ok(Wanted::State),
+    };
     Ok(Fetch {
+        wanted: wanted.map_err(|_| Malformed("fetch: the bounds are malformed"))?,
         op: m.op,
         key: key(m.bucket, m.key)?,
         known_hash: m.known_hash,
@@ -386,6 +412,7 @@ fn refusal_number(reason: Refusal) -> u32 {
         Refusal::Expired => 4,
         Refusal::Malformed => 5,
         Refusal::NewerRow => 6,
+        Refusal::Large => 7,
     }
 }
 
@@ -397,6 +424,7 @@ fn refusal(number: u32) -> Result<Refusal, Malformed> {
         4 => Refusal::Expired,
         5 => Refusal::Malformed,
         6 => Refusal::NewerRow,
+        7 => Refusal::Large,
         _ => return Err(Malformed("unknown reason of a refusal")),
     })
 }

@@ -11,10 +11,11 @@ use bytes::Bytes;
 use driftkv_core::effect::Filter;
 use driftkv_core::effect::{Health, HealthReport};
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
+use driftkv_core::map::NameRange;
 use driftkv_core::message::{
     BootMark, Envelope, Fetch, FetchReply, Message, PauseReport, Purpose, Refusal, Replicate, Trace,
 };
-use driftkv_core::message::{Candidate, ListAsk, ListPart, ListedState, Mark, Move, Reap, Witness};
+use driftkv_core::message::{Candidate, ListAsk, ListPart, ListedState, Mark, Move, Reap, Wanted, Witness};
 use driftkv_proto::v1;
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 use prost::Message as _;
@@ -52,7 +53,8 @@ fn refusal() -> impl Strategy<Value = Refusal> {
         Just(Refusal::HintsFull),
         Just(Refusal::Expired),
         Just(Refusal::Malformed),
-        Just(Refusal::NewerRow)
+        Just(Refusal::NewerRow),
+        Just(Refusal::Large)
     ]
 }
 
@@ -65,11 +67,23 @@ fn replicate() -> impl Strategy<Value = Message> {
     )
 }
 
+fn wanted() -> impl Strategy<Value = Wanted> {
+    let range = (bytes(), bytes(), any::<bool>(), any::<u32>());
+    prop_oneof![
+        Just(Wanted::State),
+        Just(Wanted::Nothing),
+        Just(Wanted::News(Default::default())),
+        Just(Wanted::Patch(Default::default())),
+        range.prop_map(|(from, to, is_reverse, limit)| Wanted::Names(NameRange { from, to, is_reverse, limit })),
+    ]
+}
+
 fn fetch() -> impl Strategy<Value = Message> {
     let request = proptest::option::of(any::<u128>().prop_map(RequestId));
-    (any::<u64>(), key(), any::<u64>(), request, any::<u32>(), any::<[bool; 3]>()).prop_map(
-        |(op, key, known_hash, request, remaining_ms, [is_first_attempt, as_fallback, is_watched])| {
+    (any::<u64>(), key(), any::<u64>(), request, any::<u32>(), any::<[bool; 3]>(), wanted()).prop_map(
+        |(op, key, known_hash, request, remaining_ms, [is_first_attempt, as_fallback, is_watched], wanted)| {
             Message::Fetch(Fetch {
+                wanted,
                 op,
                 key,
                 known_hash,
@@ -292,7 +306,7 @@ fn boot_counts_beyond_32_bits_are_refused_wherever_they_stand() {
 
 #[test]
 fn unknown_numbers_and_wrong_lengths_are_refused() {
-    for reason in [0, 7, u32::MAX] {
+    for reason in [0, 8, u32::MAX] {
         refused(Wire::ReplicateRefused(v1::ReplicateRefused { op: 1, reason, ..Default::default() }));
         refused(Wire::FetchRefused(v1::FetchRefused { op: 1, reason, is_damaged: false }));
     }

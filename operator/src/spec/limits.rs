@@ -32,12 +32,17 @@ pub struct LimitsSpec {
     #[serde(default = "siblings_max")]
     #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 4294967295u32)))]
     pub siblings_max: u32,
-    /// The most names in one map.
-    /// It is 1 to 10000. The default is 1000.
+    /// The most names in one map, and the most members of a Redis key.
+    /// It is 1 to 250000. The default is 250000. With a leader, the default is 1000, and at most 10000 count.
     // The CRD has no default, because the API server would add it to all clusters and so replace their pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 10000)))]
+    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 250000)))]
     pub names_max: Option<u32>,
+    /// The most bytes that one map or Redis key takes on a node, without a leader.
+    /// It is 1 to 50331648 (48 MiB), which is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 50331648)))]
+    pub state_bytes_max: Option<u32>,
     /// The most bytes of hints that one node keeps for another.
     /// A hint is a write that waits until an unreachable node is back.
     /// The limit never fails a put that has its quorum. The default is 268435456 (256 MiB).
@@ -60,6 +65,7 @@ impl Default for LimitsSpec {
             value_bytes_max,
             siblings_max,
             names_max: None,
+            state_bytes_max: None,
             hint_bytes_max,
             disk_bytes_reserved: None,
         }
@@ -69,8 +75,9 @@ impl Default for LimitsSpec {
 impl From<LimitsSpec> for Limits {
     fn from(spec: LimitsSpec) -> Limits {
         let LimitsSpec { key_bytes_max, value_bytes_max, siblings_max, names_max, hint_bytes_max, .. } = spec;
-        let names_max = names_max.unwrap_or(Limits::default().names_max);
-        Limits { key_bytes_max, value_bytes_max, siblings_max, names_max, hint_bytes_max }
+        let state_bytes_max = spec.state_bytes_max.unwrap_or(Limits::default().state_bytes_max);
+        Limits { key_bytes_max, value_bytes_max, siblings_max, hint_bytes_max, state_bytes_max, ..Limits::default() }
+            .with_names_max(names_max)
     }
 }
 

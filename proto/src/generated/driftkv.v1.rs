@@ -397,7 +397,7 @@ pub struct UpdateRequest {
     #[prost(string, repeated, tag = "10")]
     pub wait_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// A whole key of the Redis API, from an export. It may have eight times the limits of a map.
+/// A key of the Redis API, from an export. It may exceed the limits, because the merge after a cut may have.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RedisImport {
     /// UNSPECIFIED, without entries, deletes the key
@@ -412,6 +412,10 @@ pub struct RedisImport {
     /// otherwise a key that exists stays as it is
     #[prost(bool, tag = "4")]
     pub overwrites: bool,
+    /// For a key that is too large for one request: how many entries the earlier parts had. This part is added only to a
+    /// key with exactly so many, and leaves its expiry as it is.
+    #[prost(uint32, tag = "5")]
+    pub offset: u32,
 }
 /// What an update does to one name. A set is a map of empty fields, and a lone counter has the empty name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3003,7 +3007,7 @@ pub struct LargeKey {
     pub key: ::prost::bytes::Bytes,
     #[prost(bool, tag = "3")]
     pub is_redis: bool,
-    /// "namesMax" or "valueBytesMax"
+    /// "namesMax", "valueBytesMax" or "stateBytesMax"
     #[prost(string, tag = "4")]
     pub limit: ::prost::alloc::string::String,
     #[prost(uint64, tag = "5")]
@@ -6332,7 +6336,7 @@ pub struct ReplicateAck {
     pub state_hash: u64,
 }
 /// Reasons of refusals, here and in FetchRefused: 1 not ready, 2 not an owner, 3 no room for hints,
-/// 4 the time was over, 5 malformed, 6 the receiver goes by a newer row.
+/// 4 the time was over, 5 malformed, 6 the receiver goes by a newer row, 7 the key is large.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplicateRefused {
     #[prost(uint64, tag = "1")]
@@ -6372,6 +6376,13 @@ pub struct Fetch {
     /// the asker wants a Notify if the key is saved within ten seconds
     #[prost(bool, tag = "9")]
     pub is_watched: bool,
+    /// What the asker wants of a key that lies in pages: 0 its state, 1 a refusal, 2 a full patch if the receiver knows
+    /// more writes, 3 a full patch in any case, 4 the slice of a map.
+    #[prost(uint32, tag = "10")]
+    pub wanted: u32,
+    /// the vector of that patch, or the range of that slice
+    #[prost(bytes = "bytes", tag = "11")]
+    pub bounds: ::prost::bytes::Bytes,
 }
 /// The sender has saved a key that the receiver watches.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,9 +1,9 @@
 # refused: spec.limits.namesMax
-# refused: 10000
+# refused: 250000
 apiVersion: driftkv.io/v1alpha1
 kind: KVCluster
 metadata:
   name: bad
 spec:
   replicas: 3
-  limits: {namesMax: 10001}
+  limits: {namesMax: 250001}

@@ -36,6 +36,7 @@ mod nothing_is_revived;
 mod nothing_unsynced_shows;
 mod one_dot_one_value;
 mod one_request_one_write;
+pub mod patches_equal_merges;
 mod reaping_keeps_the_rules;
 mod records_stay_small;
 pub mod redis;
@@ -146,7 +147,8 @@ impl Judge {
             Invariant::StatesOnlyGrow | Invariant::NothingIsRevived | Invariant::ReapingKeepsTheRules => {
                 self.judges_states
             }
-            Invariant::HonestQuorums => !self.has_moves,
+            // A read that begins again under a new row cannot be told from another one.
+            Invariant::HonestQuorums => !self.has_moves && self.facts.layout.renewed == 0,
             Invariant::PromisesAreKept => !self.is_reaping,
             _ => true,
         };

@@ -128,6 +128,8 @@ pub struct Options {
     pub has_damage: bool,
     /// Whether further clients watch keys.
     pub has_watches: bool,
+    /// Whether maps and Redis keys become large with their second name.
+    pub has_large_keys: bool,
 }
 
 /// The numbers of a run.
@@ -161,6 +163,8 @@ pub struct Counts {
     pub damage: [usize; 6],
     /// Watches that have reported a change, and that have reported none.
     pub watches: [usize; 2],
+    /// Patches that were applied, and full patches that were made.
+    pub patches: [usize; 2],
     /// Replies that were judged, those that had to be exact, and records that were evicted and reclaimed.
     pub room: [usize; 4],
     /// How long the jobs of sick nodes have waited.
@@ -182,6 +186,7 @@ impl Counts {
         self.redis.add(other.redis);
         self.room.iter_mut().zip(other.room).for_each(|(sum, more)| *sum += more);
         self.damage.iter_mut().zip(other.damage).for_each(|(sum, more)| *sum += more);
+        self.patches.iter_mut().zip(other.patches).for_each(|(sum, more)| *sum += more);
         self.watches.iter_mut().zip(other.watches).for_each(|(sum, more)| *sum += more);
         self.reaped.iter_mut().zip(other.reaped).for_each(|(sum, more)| *sum += more);
         self.gone.iter_mut().zip(other.gone).for_each(|(sum, more)| *sum += more);
@@ -215,7 +220,10 @@ pub fn check(seed: u64, options: Options) -> Result<Counts, String> {
     };
     let (mode, damage) = (options.mode.name(), if options.has_damage { " DAMAGE=1" } else { "" });
     let watches = if options.has_watches { " WATCHES=1" } else { "" };
-    Err(format!("seed {seed} {why}\n  replay it with: make sim SEED={seed} TRACE=1 MODE={mode}{damage}{watches}"))
+    let large = if options.has_large_keys { " LARGE=1" } else { "" };
+    Err(format!(
+        "seed {seed} {why}\n  replay it with: make sim SEED={seed} TRACE=1 MODE={mode}{damage}{watches}{large}"
+    ))
 }
 
 /// Runs `seed` to its end, or to the first violation.
@@ -316,6 +324,7 @@ fn run_led(seed: u64, shape: Shape, options: Options) -> Outcome {
 /// A world with the one cluster of this shape. Runs with regions add their clusters themselves.
 fn begin(seed: u64, shape: Shape, options: Options) -> World {
     let mut world = World::new(seed, shape.tuning, options.only, Trace::new(options.is_traced));
+    world.patches = options.has_large_keys.then(Default::default);
     if !world.has_regions() {
         world.add_cluster(shape.config, Region::default());
     }
@@ -329,7 +338,8 @@ fn start_watchers(world: &mut World, shape: Shape, options: Options) {
 }
 
 fn end(world: World) -> Outcome {
-    let mut counts = Counts { watches: world.watchers.counts, ..Counts::default() };
+    let patches = world.patches.as_ref().map(|patches| patches.counts).unwrap_or_default();
+    let mut counts = Counts { watches: world.watchers.counts, patches, ..Counts::default() };
     if world.has_regions() {
         counts.regions = RegionCounts { watches: world.watchers.counts[0], ..world.oracle.counts };
     }

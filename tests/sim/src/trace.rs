@@ -3,10 +3,11 @@
 //! Two runs of the same seed give the same lines, byte for byte.
 
 use bytes::Bytes;
-use driftkv_core::causality::{Actor, Dot, Part, Payload, State, Sum};
+use driftkv_core::causality::{Actor, Dot, Part, Patch, Payload, State, Sum};
 use driftkv_core::effect::{Failure, Put, ReadMode, Reply, Request, Write};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::{Layout, Slot};
+use driftkv_core::map::Slice;
 use driftkv_core::map::{Change, Content, Edit, Entry, Update};
 use driftkv_core::message::{Message, Move, Replicate};
 use driftkv_core::redis::{Step, Transaction};
@@ -140,8 +141,13 @@ pub fn state(state: &State) -> String {
     format!("[{}]", actors.join(" "))
 }
 
-fn state_of(bytes: &Bytes) -> String {
-    State::decode(bytes.clone()).map_or_else(|e| e.to_string(), |s| state(&s))
+/// The state in a message, or the patch in its place.
+pub fn state_of(bytes: &Bytes) -> String {
+    match Patch::decode(bytes.clone()) {
+        Ok(patch) => format!("a patch to {:x} with {}", patch.hash, state(&patch.news)),
+        Err(_) if Slice::is_one(bytes) => "a slice".to_owned(),
+        Err(_) => State::decode(bytes.clone()).map_or_else(|e| e.to_string(), |s| state(&s)),
+    }
 }
 
 fn context(token: &Bytes, key: &Key) -> String {

@@ -21,6 +21,7 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::invariants::Invariant;
+use crate::invariants::patches_equal_merges::Patches;
 use crate::invariants::regions::Oracle;
 use crate::trace::Trace;
 
@@ -135,6 +136,8 @@ pub struct World {
     pub waits: Vec<(u64, Result<(), Failure>)>,
     /// The messages that have passed the test of [`World::record`].
     pub recorded: Vec<Recorded>,
+    /// Set if nearly every map and Redis key is to become large.
+    pub patches: Option<Patches>,
     is_recorded: fn(&Message) -> bool,
     only: Option<Invariant>,
     seed: u64,
@@ -191,6 +194,7 @@ impl World {
             oracle: Oracle::new(only),
             waits: Vec::new(),
             recorded: Vec::new(),
+            patches: None,
             is_recorded: |_| false,
             only,
             seed,
@@ -263,6 +267,12 @@ impl World {
         settings.interpreter = Some(|script, _, call| Ok(call(script.arguments.clone())));
         (settings.stall_ms, settings.recovery_ms) = (720, RECOVERY_MS);
         settings.drain_delay_ms = if self.tuning.is_scripted { 300 } else { 0 };
+        if self.patches.is_some() && config.mode == Mode::Leaderless {
+            // A second name passes the old limit. With the lower threshold, one item is enough for pages after that.
+            settings.cluster.limits.names_max = 1;
+            settings.large_state_bytes = [100, 100, 250][self.seed as usize % 3];
+            settings.large_cache_bytes = [1, 1 << 20, 1 << 20, 1 << 20, 1 << 20][self.seed as usize % 5];
+        }
         settings.hint_interval_ms = 200;
         settings.probe_interval_ms = 60;
         settings.tree_interval_ms = self.tuning.tree_interval_ms;

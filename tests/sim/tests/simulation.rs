@@ -122,6 +122,13 @@ fn in_each_mode_all_watchers_end_with_the_final_state() {
 }
 
 #[test]
+fn large_keys_keep_all_invariants_with_damage_and_watchers() {
+    let large = |it| Options { has_large_keys: true, has_damage: it != Mode::Room, has_watches: true, ..mode(it) };
+    let options = [Mode::Maps, Mode::Redis, Mode::Regions, Mode::Room].map(large);
+    hold(30, &options, |all| all.patches.iter().all(|count| *count > 500));
+}
+
+#[test]
 fn every_scene_ends_well() {
     let next = AtomicUsize::new(0);
     let play = || {

@@ -15,12 +15,21 @@ use crate::key::Key;
 use crate::style::{self, Paint, word};
 use crate::{kv, layout, leader, show, token};
 
+/// So many other names are read to say what a map has instead of the wanted one.
+const HINT_NAMES: u32 = 100;
+
 /// Runs the command.
 pub async fn run(args: &GetArgs, part: &Part, range: &NameRange, endpoints: &Endpoints) -> Result<(), Failure> {
     let (key, output) = (Key::of(&args.key)?, args.key.output);
     let (client, options) = kv::reader(args, endpoints)?;
-    let reply = client.get_map_range(&key.bucket, key.bytes.clone(), range, options.clone()).await;
-    let mut reply = reply.map_err(|error| super::failure(&error))?;
+    let read = async |range: &NameRange| {
+        let reply = client.get_map_range(&key.bucket, key.bytes.clone(), range, options.clone()).await;
+        reply.map_err(|error| super::failure(&error))
+    };
+    let mut reply = match part {
+        Part::Name(name) => read(&range.clone().start(name).end([&name[..], &[0]].concat())).await?,
+        _ => read(range).await?,
+    };
     let (chosen, rest): (Vec<Entry>, Vec<Entry>) = reply.entries.drain(..).partition(|entry| part.has(entry));
     reply.entries = chosen;
     match output {
@@ -43,6 +52,8 @@ pub async fn run(args: &GetArgs, part: &Part, range: &NameRange, endpoints: &End
         return Err(Failure::new(Exit::NotFound, format!("not found: {} in this range", part.absent(&key))));
     }
     if reply.entries.is_empty() {
+        let is_narrow = matches!(part, Part::Name(_));
+        let rest = if is_narrow { read(&NameRange::new().limit(HINT_NAMES)).await?.entries } else { rest };
         let hint = other::instead_of_entries(&endpoints.connect()?, &key, &rest, "get", &options).await;
         return Err(Failure::new(Exit::NotFound, format!("not found: {}", part.absent(&key))).hint(hint));
     }

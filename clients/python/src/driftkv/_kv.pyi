@@ -1057,7 +1057,7 @@ Global___UpdateRequest: _TypeAlias = UpdateRequest  # noqa: Y015
 
 @_typing.final
 class RedisImport(_message.Message):
-    """A whole key of the Redis API, from an export. It may have eight times the limits of a map."""
+    """A key of the Redis API, from an export. It may exceed the limits, because the merge after a cut may have."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -1065,12 +1065,17 @@ class RedisImport(_message.Message):
     ENTRIES_FIELD_NUMBER: _builtins.int
     EXPIRES_AT_MS_FIELD_NUMBER: _builtins.int
     OVERWRITES_FIELD_NUMBER: _builtins.int
+    OFFSET_FIELD_NUMBER: _builtins.int
     type: Global___RedisType.ValueType
     """UNSPECIFIED, without entries, deletes the key"""
     expires_at_ms: _builtins.int
     """in milliseconds since 1970; 0: never"""
     overwrites: _builtins.bool
     """otherwise a key that exists stays as it is"""
+    offset: _builtins.int
+    """For a key that is too large for one request: how many entries the earlier parts had. This part is added only to a
+    key with exactly so many, and leaves its expiry as it is.
+    """
     @_builtins.property
     def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___Entry]:
         """their own expiries do not count"""
@@ -1082,10 +1087,11 @@ class RedisImport(_message.Message):
         entries: _abc.Iterable[Global___Entry] | None = ...,
         expires_at_ms: _builtins.int = ...,
         overwrites: _builtins.bool = ...,
+        offset: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries", "expires_at_ms", b"expires_at_ms", "overwrites", b"overwrites", "type", b"type"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries", "expires_at_ms", b"expires_at_ms", "offset", b"offset", "overwrites", b"overwrites", "type", b"type"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -53,6 +53,8 @@ pub enum Feature {
     ScriptMessages,
     /// Lists and sorted sets, and the commands for hashes and sets that came with them.
     Collections,
+    /// The mark of large states, their pages and their patches.
+    LargeKeys,
 }
 
 impl Feature {
@@ -71,7 +73,7 @@ impl Feature {
             | Feature::ClockTicks => 5,
             Feature::Surveys | Feature::Refills => 6,
             Feature::JointExpiry | Feature::FloatCounts | Feature::MemoryUsage | Feature::Collections => 6,
-            Feature::Eviction | Feature::Reclaiming | Feature::ScriptMessages => 6,
+            Feature::Eviction | Feature::Reclaiming | Feature::ScriptMessages | Feature::LargeKeys => 6,
         }
     }
 }

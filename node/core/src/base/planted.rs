@@ -85,6 +85,18 @@ pub enum Bug {
     InterestAtAskedOnly, // The read of a watch asks only R owners, so the others note no interest.
     WatchTakesEarlierRead, // A watch is answered with a read that began before it arrived.
 
+    // # Large keys
+    HashWithoutTops, // The hash of a large state leaves out its top counters.
+    ShortPatchUnchecked, // A short patch is applied to any state.
+    ShortPatchByVector, // A short patch is applied to any state that knows the writes before it.
+    OnlyNewGaps, // A full patch has only the gaps beyond the receiver's vector.
+    VectorNotChecked, // A full patch is applied although the receiver no longer has the vector that it asked with.
+    KnownItemsAdded, // A full patch adds items that the receiver knows already.
+    NoOtherMember, // A slice has only the names that its write touches.
+    DeleteOnSlice, // A delete covers only a slice.
+    CleanAfterMerge, // A write on a slice follows a merge that has hidden something.
+    CleanAfterExpiry, // The index of a large key outlasts its deadline.
+
     // # Redis keys
     PositionAlone, // The name of an element of a list is only the position beyond its end.
     OneGenerationForEver, // All writes of a Redis key belong to one generation.

@@ -69,6 +69,10 @@ pub struct Settings {
     pub dead_writers_max: usize,
     /// How many keys to reap a node keeps in memory. It finds the others on its disk later.
     pub reap_keys_max: usize,
+    /// A map or a Redis key whose state is larger lies in pages, each of a sixteenth of this.
+    pub large_state_bytes: usize,
+    /// How much memory the large keys may take that are in use. The one that was used last stays in any case.
+    pub large_cache_bytes: usize,
     /// The time between two horizons of a cache, unless it is far above its target.
     pub horizon_interval_ms: u64,
     /// Whether expired values are reclaimed when room is short. Only the simulator turns that off.
@@ -124,6 +128,8 @@ impl Settings {
             reap_interval_ms: 100,
             dead_writers_max: 32,
             reap_keys_max: 1 << 19,
+            large_state_bytes: 32 << 10,
+            large_cache_bytes: 256 << 20,
             horizon_interval_ms: 60_000,
             reclaims: true,
             region_interval_ms: 1_000,

@@ -6,6 +6,8 @@
 //! are a prefix of all commits, and each is whole.
 //! Not here: making a commit durable. The driver syncs it and then calls `Node::synced`.
 
+use std::collections::BTreeMap;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::id::CommitNo;
@@ -78,6 +80,36 @@ pub struct Head {
     pub metadata: Option<Bytes>,
 }
 
+/// The name of a page within its record. Pages are in the order of their names.
+pub type PageName = [u8; 28];
+
+/// A large record in the parts in which a disk keeps it. `record::assemble` makes it whole.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PagedRecord {
+    /// The storage key.
+    pub key: Bytes,
+    /// Its hash, its epoch and its vector.
+    pub head: Bytes,
+    /// Its items.
+    pub pages: Vec<(PageName, Bytes)>,
+}
+
+/// What a write changes of the pages of a record.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PageChanges {
+    /// Whether all pages that the record had are gone.
+    pub is_anew: bool,
+    /// The pages that are written. `None` deletes one.
+    pub pages: BTreeMap<PageName, Option<Bytes>>,
+}
+
+impl PageChanges {
+    /// About how many bytes they add to a log.
+    pub fn size(&self) -> usize {
+        self.pages.values().map(|page| 4 * size_of::<PageName>() + page.as_ref().map_or(0, Bytes::len)).sum()
+    }
+}
+
 /// The result of a read in [`Space::Data`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found<T> {
@@ -104,6 +136,12 @@ pub trait Store {
     fn read(&self, id: RecordId) -> Result<Found<Pair>, StoreError>;
     /// The head of `id`. It reads only the start of a large record, so it may miss damage.
     fn head(&self, id: RecordId) -> Result<Found<Head>, StoreError>;
+    /// Whether the record `id` was written by [`Store::put_paged`]. All other methods treat it like any record.
+    fn is_paged(&self, id: RecordId) -> bool;
+    /// The head of such a record, and its pages if they are wanted.
+    fn paged(&self, id: RecordId, wants_pages: bool) -> Result<Found<PagedRecord>, StoreError>;
+    /// Writes a record of [`Space::Data`] as a head and the pages that have changed. A store without pages calls `whole`.
+    fn put_paged(&mut self, key: Bytes, head: Bytes, changes: PageChanges, whole: &dyn Fn() -> Bytes);
     /// The storage key of a damaged record, if that is still known.
     fn damaged_key(&self, id: RecordId) -> Result<Option<Bytes>, StoreError>;
     /// The name that a record under this storage key has or would have.

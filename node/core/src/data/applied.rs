@@ -18,8 +18,10 @@ use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Dot, Payload, State, put_actor, read_actor};
 
 mod covered;
+mod shown;
 pub use covered::Regrouper;
 pub(crate) use covered::{Covered, is_dedup_record};
+pub(crate) use shown::ShownRequests;
 
 const VERSION: u8 = 1;
 /// The bytes of the version and the count before a list.

@@ -8,8 +8,8 @@
 //!
 //! Invariant: a state that knows event n of an actor shows, or has covered, every event of that
 //! actor up to n on this key. So one number for each actor makes an exact context. The rule holds
-//! only if states travel whole. A node that took a lone value would seem to know all earlier events
-//! too.
+//! only if states travel whole, or as a `patch` that has the same effect. A node that took a lone value
+//! would seem to know all earlier events too.
 //!
 //! Nothing is dropped by size or age, because a state that forgot a top would take covered values
 //! back. A writer goes only when all members agree (`reap`). Merges and hashes never depend on a clock.
@@ -27,16 +27,22 @@ use crate::base::planted::{Bug, planted};
 mod clock;
 mod expiry;
 mod outline;
+mod pages;
+mod patch;
 mod payload;
 pub(crate) use clock::HybridClock;
 pub use clock::Timestamp;
 pub(crate) use outline::{GARBAGE_MARKED, Outline};
+pub(crate) use pages::{Edited, Pages};
+pub use patch::Patch;
 pub use payload::{Expiry, Item, Kind, Part, Payload, Sum};
 
 /// A state has this version if it can. Each actor then has a *floor*, below its live events, which have no gaps.
 const PLAIN_VERSION: u8 = 1;
 /// All other states have this one, with the top in place of the floor.
 const STATE_VERSION: u8 = 2;
+/// The same for a state that is marked as large.
+const LARGE_VERSION: u8 = 3;
 const CONTEXT_VERSION: u8 = 1;
 
 /// The part of an actor that changes when this node's history of a key may have a gap. It names the
@@ -132,6 +138,8 @@ impl Entry {
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct State {
     actors: BTreeMap<Actor, Entry>,
+    /// Whether its hash is a sum, which a write can update (`pages`). The mark stays until the record is reaped.
+    is_large: bool,
 }
 
 /// The causal history that a client has seen: for each actor, every event up to a counter.
@@ -142,6 +150,15 @@ impl State {
     /// Whether the state knows nothing, because the key was never written here.
     pub fn is_empty(&self) -> bool {
         self.actors.is_empty()
+    }
+
+    /// Whether a write has marked it as large.
+    pub fn is_large(&self) -> bool {
+        self.is_large
+    }
+
+    pub(crate) fn mark_large(&mut self) {
+        self.is_large = true;
     }
 
     /// How many actors it knows of.
@@ -160,7 +177,7 @@ impl State {
     /// Merging is commutative, associative and idempotent. Two payloads under one dot are
     /// corruption. Both are kept, and [`State::corrupt_dots`] counts the dot.
     pub fn merge(&mut self, other: &State) -> bool {
-        let mut is_changed = false;
+        let mut is_changed = other.is_large && !std::mem::replace(&mut self.is_large, true);
         for (actor, theirs) in &other.actors {
             is_changed |= !self.actors.contains_key(actor);
             is_changed |= self.actors.entry(*actor).or_default().merge(theirs);
@@ -268,7 +285,7 @@ impl State {
 
     /// Hash of the canonical encoding; 0 only for a state that knows nothing.
     pub fn hash(&self) -> u64 {
-        if self.is_empty() { 0 } else { XxHash3_64::oneshot(&self.encode()).max(1) }
+        state_hash(&self.encode())
     }
 
     /// The canonical encoding: equal states have equal bytes. An empty state has no bytes.
@@ -289,8 +306,12 @@ impl State {
         if self.is_empty() {
             return;
         }
-        let is_plain = self.actors.values().all(Entry::is_plain);
-        out.put_u8(if is_plain { PLAIN_VERSION } else { STATE_VERSION });
+        let is_plain = !self.is_large && self.actors.values().all(Entry::is_plain);
+        out.put_u8(match (is_plain, self.is_large) {
+            (true, _) => PLAIN_VERSION,
+            (false, false) => STATE_VERSION,
+            (false, true) => LARGE_VERSION,
+        });
         out.put_u32(self.actors.len() as u32);
         for (actor, entry) in &self.actors {
             put_actor(out, *actor);
@@ -311,7 +332,7 @@ impl State {
         }
         let mut r = Reader::new(bytes);
         let version = r.u8()?;
-        if version != PLAIN_VERSION && version != STATE_VERSION {
+        if !(PLAIN_VERSION..=LARGE_VERSION).contains(&version) {
             return Err(Malformed("unknown state version"));
         }
         for _ in 0..r.count(32)? {
@@ -331,6 +352,7 @@ impl State {
             state.actors.insert(actor, entry);
         }
         r.end()?;
+        state.is_large = version == LARGE_VERSION && !state.is_empty();
         Ok(state)
     }
 }
@@ -339,6 +361,25 @@ impl Context {
     /// Whether `dot` is covered.
     pub fn covers(&self, dot: Dot) -> bool {
         self.0.get(&dot.actor).is_some_and(|top| dot.counter <= *top)
+    }
+
+    /// Whether it has seen everything that `other` has.
+    pub(crate) fn reaches(&self, other: &Context) -> bool {
+        other.0.iter().all(|(actor, top)| *top == 0 || self.covers(Dot { actor: *actor, counter: *top }))
+    }
+
+    /// Appends its form between nodes.
+    pub fn write(&self, out: &mut BytesMut) {
+        out.put_u32(self.0.len() as u32);
+        for (actor, top) in &self.0 {
+            put_actor(out, *actor);
+            out.put_u64(*top);
+        }
+    }
+
+    /// Reads that form.
+    pub fn read(r: &mut Reader) -> Result<Context, Malformed> {
+        (0..r.count(28)?).map(|_| Ok((read_actor(r)?, r.u64()?))).collect::<Result<_, _>>().map(Context)
     }
 
     /// Adds everything that `other` has seen.
@@ -354,11 +395,7 @@ impl Context {
     pub fn to_token(&self, cluster: ClusterId, key: &Key) -> Bytes {
         let mut out = BytesMut::with_capacity(21 + self.0.len() * 28);
         out.put_u8(CONTEXT_VERSION);
-        out.put_u32(self.0.len() as u32);
-        for (actor, top) in &self.0 {
-            put_actor(&mut out, *actor);
-            out.put_u64(*top);
-        }
+        self.write(&mut out);
         let sum = binding(&out, cluster, key);
         out.put_u64(sum);
         out.freeze()
@@ -384,13 +421,24 @@ impl Context {
         if r.u8()? != CONTEXT_VERSION {
             return Err(Malformed("unknown context version"));
         }
-        let mut context = Context::default();
-        for _ in 0..r.count(28)? {
-            let actor = read_actor(&mut r)?;
-            context.0.insert(actor, r.u64()?);
-        }
+        let context = Context::read(&mut r)?;
         r.end()?;
         Ok(context)
+    }
+}
+
+impl Dot {
+    /// No other dot is lower.
+    pub(crate) const LOWEST: Dot =
+        Dot { actor: Actor { incarnation: Incarnation(0), epoch: Epoch { boot: 0, number: 0 } }, counter: 0 };
+}
+
+/// Hash of a canonical state encoding; 0 for the empty state.
+pub fn state_hash(state: &[u8]) -> u64 {
+    match state.first() {
+        None => 0,
+        Some(&LARGE_VERSION) => pages::sum_of(state).unwrap_or(0).max(1),
+        Some(_) => XxHash3_64::oneshot(state).max(1),
     }
 }
 

@@ -6,6 +6,7 @@
 //! - `update` says what clients ask for, and `apply` writes it. `settle` cancels the provisional
 //!   increments that are resolved. `combine` says what reaping leaves of a map, and `checkpoint` marks
 //!   a busy one. `whole` holds a map in one value, for a leader.
+//! - A large map has an `index`, with which an update or the read of a `range` touches only a slice of its state.
 //!
 //! An update goes through these steps:
 //! 1. It arrives as a put that carries the update, and whose bucket has a hidden prefix (`Key::map`). The node
@@ -21,6 +22,8 @@
 mod apply;
 pub(crate) mod checkpoint;
 mod combine;
+mod index;
+mod range;
 mod settle;
 mod update;
 pub(crate) mod whole;
@@ -32,8 +35,10 @@ use bytes::Bytes;
 
 use crate::base::id::RequestId;
 use crate::data::causality::{Dot, Item, Kind, Part, Payload, State, Sum};
-pub(crate) use apply::{Author, ProvisionalClock, Refusal, apply};
+pub(crate) use apply::{Applied, Author, IMPORTED, ProvisionalClock, Refusal, apply, apply_up_to_large};
 pub(crate) use combine::{expired_by, final_retries, is_wasteful, is_worth_a_pause, reapable_at, reaped};
+pub(crate) use index::Index;
+pub use range::{NameRange, Slice};
 pub(crate) use settle::{awaited_attempts, settle};
 pub use update::{CHANGES_MAX, COUNT_MAX, Change, Edit, EncodedUpdate, Update};
 pub use whole::led_entries;
@@ -76,6 +81,11 @@ pub(crate) fn counts(state: &State, wall_ms: u64, update: &Update) -> Vec<Entry>
 pub(crate) fn has_counters(state: &State) -> bool {
     items(state)
         .any(|(_, _, item)| matches!(item.part, Part::ActorCount(_) | Part::Baseline(_) | Part::Provisional { .. }))
+}
+
+/// Whether the state has the provisional increment of a retry.
+pub(crate) fn has_retries(state: &State) -> bool {
+    items(state).any(|(_, _, item)| matches!(item.part, Part::Provisional { .. }) && item.update_hash != IMPORTED)
 }
 
 fn entries_where(state: &State, wall_ms: u64, is_wanted: impl Fn(&Bytes, bool) -> bool) -> Vec<Entry> {

@@ -10,7 +10,8 @@ use crate::data::redis;
 
 /// The newest feature that a node must have to hold this state. Every write of a record asks this.
 pub(crate) fn feature_needed(key: &Key, state: &State) -> Option<Feature> {
-    state.dots().take_while(|_| key.is_redis()).find_map(|(_, payload)| feature_for(key, payload))
+    let of_items = || state.dots().take_while(|_| key.is_redis()).find_map(|(_, payload)| feature_for(key, payload));
+    state.is_large().then_some(Feature::LargeKeys).or_else(of_items)
 }
 
 /// The same for one of its payloads.

@@ -1,10 +1,13 @@
 //! One stored record: the state of a key, its hash, and `own_epoch`, the only epoch under which
 //! this node may mint for the key (`minting`). Hints have the same form without an epoch.
 //! A large record also has its *metadata* in front, which is the state without its values. A listing reads only that.
+//! That of a large map or Redis key is `paged`.
 //!
 //! Invariant: a record that does not match its checksum is never used. It causes a store error,
 //! which stops the node. The checksum also covers the key under which the record is stored, because
 //! a damaged index may show a record under another key.
+
+mod paged;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;
@@ -12,10 +15,13 @@ use twox_hash::XxHash3_64;
 use crate::base::codec::{Malformed, Reader};
 use crate::base::data_kind::DataKind;
 use crate::base::store::{Description, Head, Store, StoreError};
+pub use crate::data::causality::state_hash;
 use crate::data::causality::{Epoch, Outline, State};
 use crate::data::causality::{Item, Part};
 use crate::data::index::HEAD_BYTES;
 use crate::data::tree::item_hash;
+pub(crate) use paged::{PagedHead, read_pages, split};
+pub use paged::{assemble, is_paged};
 
 const VERSION: u8 = 2;
 /// `version (1) | checksum (8) | state hash (8) | has epoch (1) | epoch (12)`
@@ -48,11 +54,6 @@ pub struct Encoded {
     pub hash: u64,
 }
 
-/// Hash of a canonical state encoding; 0 for the empty state.
-pub fn state_hash(state: &[u8]) -> u64 {
-    if state.is_empty() { 0 } else { XxHash3_64::oneshot(state).max(1) }
-}
-
 /// A record as the store holds it. It has been checked, but its state is not decoded.
 #[derive(Clone, Debug)]
 pub struct Stored {
@@ -71,7 +72,7 @@ impl Stored {
         let (len, has_metadata, state) = (bytes.len(), metadata(&bytes).is_some(), bytes.slice(state_at(&bytes)..));
         let mut r = Reader::new(bytes);
         let (version, sum, stored) = header(&mut r, state).map_err(|malformed| damaged(len, malformed.0))?;
-        if version != VERSION && !has_metadata {
+        if version != VERSION && version != paged::VERSION && !has_metadata {
             return Err(damaged(len, "unknown record version, or damaged metadata"));
         }
         if sum != checksum(place, stored.hash, stored.own_epoch) || state_hash(&stored.state) != stored.hash {
@@ -100,8 +101,21 @@ fn header(r: &mut Reader, state: Bytes) -> Result<(u8, u64, Stored), Malformed> 
     Ok((version, sum, Stored { own_epoch, hash, state }))
 }
 
+/// Appends the header after its version.
+fn put_header(out: &mut impl BufMut, place: &[u8], hash: u64, own_epoch: Option<Epoch>) {
+    let epoch = own_epoch.unwrap_or(Epoch { boot: 0, number: 0 });
+    out.put_u64(checksum(place, hash, own_epoch));
+    out.put_u64(hash);
+    out.put_u8(u8::from(own_epoch.is_some()));
+    out.put_u32(epoch.boot);
+    out.put_u64(epoch.number);
+}
+
 /// Where the state of a record begins, or its end if that comes first.
 fn state_at(record: &[u8]) -> usize {
+    if is_paged(record) {
+        return paged::STATE_AT.min(record.len());
+    }
     let length = record.get(HEADER..).and_then(<[u8]>::first_chunk).filter(|_| record.first() == Some(&WITH_METADATA));
     length.map_or(HEADER, |length| METADATA_AT.saturating_add(u32::from_be_bytes(*length) as usize)).min(record.len())
 }
@@ -127,13 +141,8 @@ impl Record {
         self.state.encode_into(&mut body);
         let hash = state_hash(body.get(state_at..).unwrap_or_default());
         if let Some(mut header) = body.get_mut(..state_at) {
-            let epoch = self.own_epoch.unwrap_or(Epoch { boot: 0, number: 0 });
             header.put_u8(if metadata.is_some() { WITH_METADATA } else { VERSION });
-            header.put_u64(checksum(place, hash, self.own_epoch));
-            header.put_u64(hash);
-            header.put_u8(u8::from(self.own_epoch.is_some()));
-            header.put_u32(epoch.boot);
-            header.put_u64(epoch.number);
+            put_header(&mut header, place, hash, self.own_epoch);
             if let Some(metadata) = metadata {
                 header.put_u32(metadata.len() as u32);
                 header.put_u64(XxHash3_64::oneshot_with_seed(hash, &metadata));
@@ -183,6 +192,9 @@ impl Record {
 ///
 /// A record that needs no reaping shows a value or an entry for ever.
 pub fn describe(place: &[u8], record: &[u8]) -> Description {
+    if is_paged(record) {
+        return paged::describe(place, record);
+    }
     let outline = record.get(state_at(record)..).and_then(Outline::of);
     Description {
         item_hash: item_hash(place, Record::hash_of(record)),

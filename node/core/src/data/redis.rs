@@ -4,6 +4,7 @@
 //! - `view` says what a read shows of a state. `commands` work on a `draft` of that, and `apply` writes their edits.
 //! - A `value` has `fields` under names. Those of a `list` are positions, and the fields of a sorted set are a `score`.
 //! - A `transaction` has the commands for one key. Its coordinator reads R replicas, runs it, and writes once.
+//! - A large key has an `index`, with which a transaction touches only a slice of its state.
 //! - `whole` holds a key in one value, for a leader. `reap` says what reaping leaves of a key, and `horizon` what eviction does.
 //!
 //! All functions here are pure. Invariant: states merge as bags of dots, so no rule here takes part in a merge.
@@ -15,6 +16,7 @@ mod draft;
 mod fields;
 mod generation;
 mod horizon;
+mod index;
 mod life;
 mod list;
 mod pattern;
@@ -32,6 +34,7 @@ pub use driftkv_config::redis::{Allowance, Database, Databases};
 pub use fields::Fields;
 pub(crate) use horizon::newest_birth;
 pub use horizon::{is_evicted, without_evicted};
+pub(crate) use index::Index;
 pub(crate) use life::heeds_later_entries;
 pub use pattern::{Pattern, ScanOptions};
 pub(crate) use transaction::{Context, Ran};
@@ -70,6 +73,8 @@ pub enum Outcome {
     Aborted,
     /// An earlier attempt has applied the transaction, and nobody knows its replies.
     AppliedBefore,
+    /// The read has found a large key, which only its first owner reads for such a get.
+    Large,
 }
 
 /// What a read at `wall_ms` shows of a key. `is_leader_mode`: whether the cluster has a leader.
@@ -96,7 +101,7 @@ impl Outcome {
         match self {
             Outcome::Read(snapshot) => snapshot.value.as_ref().map_or(0, Value::size),
             Outcome::Ran(replies) => replies.iter().map(Frame::size).sum(),
-            Outcome::Aborted | Outcome::AppliedBefore => 0,
+            Outcome::Aborted | Outcome::AppliedBefore | Outcome::Large => 0,
         }
     }
 
@@ -115,6 +120,7 @@ impl Outcome {
             }
             Outcome::Aborted => out.put_u8(2),
             Outcome::AppliedBefore => out.put_u8(3),
+            Outcome::Large => out.put_u8(4),
         }
     }
 
@@ -124,6 +130,7 @@ impl Outcome {
             1 => Ok(Outcome::Ran(Frame::read_all(r, 0)?)),
             2 => Ok(Outcome::Aborted),
             3 => Ok(Outcome::AppliedBefore),
+            4 => Ok(Outcome::Large),
             _ => Err(Malformed("unknown outcome of a transaction")),
         }
     }

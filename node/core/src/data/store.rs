@@ -5,4 +5,6 @@ pub mod contract;
 mod mem;
 
 pub use self::mem::{Flaw, MemStore, Write};
-pub use crate::base::store::{Description, Entry, Found, Head, Pair, RecordId, Space, Store, StoreError};
+pub use crate::base::store::{
+    Description, Entry, Found, Head, PageChanges, PageName, PagedRecord, Pair, RecordId, Space, Store, StoreError,
+};

@@ -6,9 +6,11 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::cluster::rebalancing;
+use crate::data::causality::Patch;
 use crate::data::index::position_of;
 use crate::repair::healing::partition_at;
 use crate::serve::coordinator::ordered_partitions;
+use crate::serve::replica::replica;
 use crate::shared::effect::Event;
 use crate::shared::message::{Envelope, Message, Move, Witness};
 use crate::shared::outbox::Release;
@@ -119,6 +121,9 @@ impl Node {
             Message::Forward { op, put, remaining_ms } => self.on_forward(store, from, at, op, put, remaining_ms)?,
             Message::LeadAsk { at, roots } => self.on_lead_ask(from, at, &roots),
             Message::LeadTake => self.on_lead_take(store),
+            Message::Replicate(copy) if Patch::is_one(&copy.state) => {
+                self.catch_ups.on_patch(&mut replica!(self, store), (from, at), copy)?
+            }
             Message::Replicate(replicate) => self.on_replicate(store, from, at, replicate)?,
             Message::Fetch(fetch) => self.on_fetch(store, from, at, fetch)?,
             tree => self.on_tree(store, from, tree)?,

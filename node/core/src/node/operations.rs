@@ -27,6 +27,7 @@ impl Node {
             Owner::Fetch => self.on_fetch_timer(store, op.number)?,
             Owner::Lead => self.lead.on_timer(&mut replica!(self, store), op.number)?,
             Owner::Forward => self.on_forward_timer(op.number),
+            Owner::CatchUp => self.catch_ups.give_up(&mut self.shared, op.number),
             Owner::List => self.listings.on_timer(store, &mut self.shared, op.number)?,
             // These look at the clock in the ticks of their protocols.
             Owner::Handoff
@@ -58,6 +59,7 @@ impl Node {
             Owner::Lead | Owner::Change | Owner::Progress => {}
             // These wait for no commit.
             Owner::Forward
+            | Owner::CatchUp
             | Owner::List
             | Owner::Handoff
             | Owner::Copy
@@ -77,6 +79,7 @@ impl Node {
             Owner::Change => self.changes.on_synced(&mut self.shared, op.number),
             Owner::Progress => self.rebalancing.on_progress_synced(&self.shared, op.number),
             Owner::Forward
+            | Owner::CatchUp
             | Owner::List
             | Owner::Handoff
             | Owner::Copy
@@ -98,6 +101,7 @@ impl Node {
             Owner::Handoff => self.hints.is_handing_over(op),
             Owner::Copy => self.rebalancing.awaits_part(op),
             Owner::Healing => self.healing.has(op),
+            Owner::CatchUp => self.catch_ups.has(op),
             // These get their answers in messages of their own.
             Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress | Owner::Region => false,
         })
@@ -117,6 +121,7 @@ impl Node {
             Owner::Lead => self.lead.on_ack(&mut replica!(self, store), from, op, state_hash)?,
             Owner::Handoff => self.on_handoff_ack(store, from, op, state_hash)?,
             Owner::Forward
+            | Owner::CatchUp
             | Owner::List
             | Owner::Copy
             | Owner::Healing
@@ -139,6 +144,7 @@ impl Node {
         match owner {
             Owner::Fetch => self.on_fetch_shown(store, from, reply)?,
             Owner::Lead => self.lead.on_shown(&mut replica!(self, store), from, reply)?,
+            Owner::CatchUp => self.catch_ups.on_reply(&mut replica!(self, store), from, reply)?,
             Owner::Put
             | Owner::Forward
             | Owner::List
@@ -171,6 +177,8 @@ impl Node {
             Owner::Put | Owner::Fetch | Owner::Handoff if reason == Refusal::NewerRow => {}
             Owner::Put => self.on_put_refused(store, from, op, reason)?,
             Owner::Fetch if reason == Refusal::Damaged => self.on_fetch_damaged(store, op, from)?,
+            Owner::Fetch if reason == Refusal::Large => self.answer_large(op),
+            Owner::CatchUp => self.catch_ups.give_up(&mut self.shared, op),
             Owner::Fetch => self.replace_in_fetch(store, op, from, true)?,
             Owner::Lead => self.lead.on_refused(&mut self.shared, op, from, reason),
             Owner::Handoff => self.hints.on_refused(op),
@@ -202,6 +210,7 @@ impl Node {
             // The next pass sends it again.
             Owner::Handoff => return self.hints.on_refused(op),
             Owner::Healing => self.healing.pending_question(op, to),
+            Owner::CatchUp => self.catch_ups.pending_question(op),
             Owner::Copy | Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress | Owner::Region => None,
         };
         if let Some(request) = request {

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 
 use super::Node;
+use super::preload::{Need, Preload, need_of};
 use crate::base::id::Key;
 use crate::base::store::{Pair, RecordId, Store};
 use crate::data::index::{position_of, walk};
@@ -16,12 +17,13 @@ use crate::repair::antientropy::Needs;
 use crate::serve::admission::WRITE_BYTES;
 use crate::serve::listing::first_question;
 use crate::serve::listing::source::{Plan, Reading};
+use crate::serve::replica::request_to_find;
 use crate::shared::effect::{AdminRequest, Filter, Get, Input, Put, RegionInput, Request};
 use crate::shared::forwarded::{decode_forwarded_put, decode_get};
 use crate::shared::message::{ListAsk, Message, Move, Reap, RegionCall, RegionRequest};
 
 /// What one input will read and write. Each id has an entry in the index.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Reads {
     /// The records that are read whole.
     pub records: Vec<RecordId>,
@@ -29,6 +31,8 @@ pub struct Reads {
     pub heads: Vec<RecordId>,
     /// Which of those are read whole after all.
     pub if_wanted: Option<Wanted>,
+    /// The large key that is to be decoded, in the place of its record.
+    pub large: Option<Box<Preload>>,
     /// The keys of the hints that are read if they exist.
     pub hints: Vec<Bytes>,
     /// Whether this is a step of a listing, a move or anti-entropy, for which no request for a key waits.
@@ -51,7 +55,13 @@ pub struct Wanted {
 impl Node {
     /// What `input` would read of the records if it were stepped now. This looks only at the index.
     pub fn reads_of(&self, input: &Input, store: &dyn Store) -> Reads {
-        let reads = self.records_read_by(input, store);
+        let mut reads = self.records_read_by(input, store);
+        let is_first = |key: &Key| self.handover.is_first_owner(&self.shared, key);
+        if matches!(reads.records[..], [id] if store.is_paged(id))
+            && let Some((key, need)) = need_of(input, is_first).filter(|(_, need)| *need != Need::Whole)
+        {
+            (reads.records, reads.large) = (Vec::new(), Preload::of(store, &self.shared, key, need).map(Box::new));
+        }
         let merged = || reads.records.iter().filter_map(|id| store.entry(*id)).map(|entry| u64::from(entry.bytes));
         let written_bytes = carried_bytes(input).map_or(0, |carried| carried as u64 + merged().sum::<u64>());
         Reads { written_bytes, ..reads }
@@ -78,7 +88,7 @@ impl Node {
         match message {
             Message::Replicate(replicate) => self.reads_of_keys(store, [&replicate.key]),
             Message::Fetch(fetch) => {
-                let is_answered = self.request_to_find(fetch).is_none()
+                let is_answered = request_to_find(&self.covered, fetch).is_none()
                     && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash);
                 self.reads_of_keys(store, (!is_answered).then_some(&fetch.key))
             }

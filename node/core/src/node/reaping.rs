@@ -72,6 +72,8 @@ impl Node {
             hints, antientropy, rebalancing: _, held: _,
             // This holds states only of keys that are damaged, and so are not granted.
             healing,
+            // The patches that wait here must not meet a record that was reaped meanwhile.
+            catch_ups,
             // The requests of a paused map have not begun.
             reaping,
             // The foreign states that wait here have their tokens checked in the step that puts them.
@@ -89,6 +91,7 @@ impl Node {
                     Owner::Fetch => busy.positions.extend(fetches.values().map(|op| op.key.position())),
                     Owner::Forward => busy.positions.extend(forwards.keys().map(Key::position)),
                     Owner::Lead => busy.positions.extend(lead.keys().map(Key::position)),
+                    Owner::CatchUp => busy.positions.extend(catch_ups.keys().map(Key::position)),
                     Owner::List => busy.partitions.extend(listings.partitions()),
                     // A key is not granted while it has a hint, while its partition moves, or while it is damaged.
                     Owner::Handoff | Owner::Copy | Owner::Healing => {}

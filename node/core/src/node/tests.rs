@@ -218,7 +218,14 @@ impl Net {
     }
 
     fn get(&mut self, node: usize, token: u64, is_monotonic: bool) -> (Vec<Option<Bytes>>, Bytes) {
-        let get = Get { key: key(), mode: ReadMode::monotonic_if(is_monotonic), max_age_ms: 0, r: 0, timeout_ms: 0 };
+        let get = Get {
+            key: key(),
+            mode: ReadMode::monotonic_if(is_monotonic),
+            max_age_ms: 0,
+            r: 0,
+            timeout_ms: 0,
+            wanted: Default::default(),
+        };
         self.input(node, Input::Client { token, has_priority: false, at: self.now, request: Request::Get(get) });
         match self.replies.get(&token).unwrap_or_else(|| panic!("no reply to {token}")) {
             Ok(Reply::Get { siblings, context, .. }) => {

@@ -26,8 +26,8 @@ use crate::base::settings::Settings;
 use crate::base::store::{Entry, Found, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, Covered};
-use crate::data::causality::State;
-use crate::data::record::Stored;
+use crate::data::causality::{Patch, State};
+use crate::data::record::{PagedHead, Stored};
 use crate::data::redis::is_evicted;
 use crate::data::tree::{FANOUT, Tree};
 use crate::placement::ring::Ring;
@@ -421,15 +421,7 @@ impl AntiEntropy {
             return Ok(());
         }
         for id in records {
-            let Found::Whole((storage_key, value)) = store.read(id)? else { continue };
-            let Some(key) = Key::from_storage_key(&storage_key) else {
-                return Err(StoreError(format!("damaged key of {} bytes", storage_key.len())));
-            };
-            let state = Stored::read(&storage_key, value)?.state;
-            let horizon = outbox.rows.horizon_of(&key);
-            if horizon > 0 && State::decode(state.clone()).is_ok_and(|state| is_evicted(&state, horizon)) {
-                continue;
-            }
+            let Some((key, state)) = state_to_push(store, outbox, id)? else { continue };
             let purpose = Purpose::AntiEntropy;
             let puts = if self.is_leader_mode { covered.newest_of(store, &key)? } else { Vec::new() };
             let (hint_for, applied) = (None, applied::encode(&puts));
@@ -439,6 +431,23 @@ impl AntiEntropy {
         }
         Ok(())
     }
+}
+
+/// The state of the record `id`, or the probe of one that lies in pages; `None` if it is unreadable or evicted.
+fn state_to_push(store: &dyn Store, outbox: &Outbox, id: RecordId) -> Result<Option<(Key, Bytes)>, StoreError> {
+    let key_of = |place: &Bytes| {
+        Key::from_storage_key(place).ok_or_else(|| StoreError(format!("damaged key of {} bytes", place.len())))
+    };
+    if store.is_paged(id) {
+        let Found::Whole(record) = store.paged(id, false)? else { return Ok(None) };
+        let head = PagedHead::read(&record)?;
+        return Ok(Some((key_of(&record.key)?, Patch::probe(head.hash, &head.vector).encode())));
+    }
+    let Found::Whole((place, value)) = store.read(id)? else { return Ok(None) };
+    let (key, state) = (key_of(&place)?, Stored::read(&place, value)?.state);
+    let horizon = outbox.rows.horizon_of(&key);
+    let is_evicted = horizon > 0 && State::decode(state.clone()).is_ok_and(|state| is_evicted(&state, horizon));
+    Ok((!is_evicted).then_some((key, state)))
 }
 
 impl Observer for AntiEntropy {

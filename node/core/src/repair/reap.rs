@@ -48,7 +48,7 @@ use crate::data::map::{self, ProvisionalClock};
 use crate::data::part::start_of;
 use crate::data::record::{Encoded, Record, Stored};
 use crate::serve::admission::DiskAdmission;
-use crate::serve::replica::{Cause, Observer, Replica, Written, stored};
+use crate::serve::replica::{Cause, Content, Observer, Replica, Written, stored};
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
@@ -176,13 +176,26 @@ impl Reaping {
     }
 
     /// The record of `key`, which lies at `place`, has a new state.
-    fn wrote(&mut self, shared: &Shared, (key, place): (&Key, &[u8]), state: &State, hash: u64) {
-        self.backlog.note(place, state, hash);
+    fn wrote(&mut self, shared: &Shared, (key, place): (&Key, &[u8]), content: Content, hash: u64) {
+        match content {
+            Content::Whole(state) => self.backlog.note(place, state, hash),
+            Content::Paged(pages) => {
+                self.backlog.note_reapable(place, pages.reapable_at(shared.settings.dead_writers_max), hash)
+            }
+        }
         self.deferred.forget(position_of(place));
         // What map compaction writes does not make a map busy.
         let is_update = is_leaderless_map(shared, key) && !self.pauses.has(key);
         if is_update && !self.busy.touch(key, self.backlog.age) && self.backlog.is_first_to_offer(place) {
-            self.busy.track(key, state, self.backlog.age, shared.settings.reap_after_ms);
+            let vector = match content {
+                Content::Whole(state) => state.context(),
+                Content::Paged(pages) if pages.reapable_at(shared.settings.dead_writers_max) == Some(0) => {
+                    pages.context()
+                }
+                // Its turn would take a pass over all items, and find nothing.
+                Content::Paged(_) => return,
+            };
+            self.busy.track(key, vector, self.backlog.age, shared.settings.reap_after_ms);
         }
     }
 
@@ -354,14 +367,14 @@ impl Reaping {
     /// Stores a record. Reaping must write through this, because it does not observe the replica that it borrows.
     fn save(&mut self, replica: &mut Replica, key: &Key, old_hash: u64, record: &Record) -> Encoded {
         let encoded = replica.save(key, old_hash, record);
-        self.wrote(replica.shared, (key, &key.storage_key()), &record.state, encoded.hash);
+        self.wrote(replica.shared, (key, &key.storage_key()), Content::Whole(&record.state), encoded.hash);
         encoded
     }
 }
 
 impl Observer for Reaping {
     fn on_write(&mut self, shared: &Shared, written: &Written) {
-        self.wrote(shared, (written.key, written.place), written.state, written.hash);
+        self.wrote(shared, (written.key, written.place), written.content, written.hash);
     }
 
     fn on_discard(&mut self, id: RecordId) {

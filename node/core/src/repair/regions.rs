@@ -5,7 +5,7 @@
 //! 2. Every reader notes a changed record in its `backlog`, in the same commit. A `full_sync` stands for all records
 //!    of a partition.
 //! 3. The partition's healthiest reader sends the record as it is now (`sender`), under a fencing token
-//!    (`tokens`). The other readers ask it what has arrived (`checks`).
+//!    (`tokens`). The other readers ask it what has arrived (`checks`). A large key goes in `patches`.
 //! 4. The node that it reaches is the `gateway`. It puts each state, and looks up offered hashes (`lookups`).
 //!    A sick one is replaced (`redial`).
 //! 5. A client can wait until its write has arrived (`waits`).
@@ -24,6 +24,7 @@ mod greetings;
 mod levels;
 mod lookups;
 mod partner;
+mod patches;
 mod redial;
 pub(crate) mod refill;
 mod sender;

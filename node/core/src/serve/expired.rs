@@ -68,7 +68,15 @@ fn deleted(replica: &mut Replica, key: &Key, record: &Record, expired_ms: u64) -
         clock: shared.hybrid_clock(expired_ms),
     };
     let (user, limits) = (&Bytes::new(), shared.settings.cluster.limits);
-    let context = Context { key: key.key(), user, limits, horizon: 0, interpreter: None, holder_without: &|_| None };
+    let context = Context {
+        key: key.key(),
+        user,
+        limits,
+        horizon: 0,
+        may_be_large: false,
+        interpreter: None,
+        holder_without: &|_| None,
+    };
     let ran = Transaction::of(Step::Restore { value: None, overwrites: true }).write(&record.state, author, context);
     Some(Record { own_epoch: Some(actor.epoch), state: ran.ok()?.state? })
 }

@@ -11,8 +11,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::feature::Feature;
-use crate::base::id::{Incarnation, PartitionId};
+use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
+use crate::base::store::Store;
 use crate::base::time::Time;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::coordinator::{Role, Route, any_owner, keeps_put};
@@ -78,6 +79,31 @@ impl Handover {
             _ if !answers => Route::Later,
             _ => Route::Forward(chosen),
         }
+    }
+
+    /// Sends a client's write of a large key to its first owner, where `route` would run it at another one. The short
+    /// patches of two coordinators would seldom fit.
+    pub(crate) fn prefer_first_owner(
+        &self,
+        store: &dyn Store,
+        shared: &Shared,
+        (origin, put): (Origin, &Put),
+        route: Route,
+    ) -> Route {
+        let is_own = matches!((origin, &route), (Origin::Client(_), Route::Here(Role::Primary)));
+        if !is_own || !put.key.has_items() || !store.is_paged(store.id_of(&put.key.storage_key())) {
+            return route;
+        }
+        let is_better = |first: &Incarnation| {
+            *first != shared.me()
+                && shared.peers.is_answering(*first, shared.now())
+                && shared.health() == Health::Working
+        };
+        self.first_owner(shared, shared.partition_of(&put.key)).filter(is_better).map_or(route, Route::Forward)
+    }
+
+    pub(crate) fn is_first_owner(&self, shared: &Shared, key: &Key) -> bool {
+        self.first_owner(shared, shared.partition_of(key)) == Some(shared.me())
     }
 
     /// The readers that are not stopping, in the order of their row.

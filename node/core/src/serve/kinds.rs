@@ -16,11 +16,12 @@ use super::replica::Replica;
 use crate::base::data_kind::DataKind;
 use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
-use crate::data::causality::{Actor, Context, Payload, State};
+use crate::data::causality::{Actor, Context, Pages, Payload, State};
 use crate::data::map::ProvisionalClock;
 use crate::data::record::Record;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Put, Reply, Write};
+use crate::shared::paged::Index;
 
 /// A put at the moment at which its coordinator writes it.
 #[derive(Clone, Copy)]
@@ -48,6 +49,15 @@ pub(super) enum Change {
     Value { cover: Context, payload: Payload },
     /// It gets this state, whose new items are by `actor`. The events are reported when it is saved.
     Items { state: State, actor: Actor, events: Vec<Event> },
+}
+
+/// The slice of a large state before and after a write, and the events to report when that is saved.
+pub(super) struct Slices {
+    pub(super) before: State,
+    pub(super) after: State,
+    /// Whether the write also covers all that lies outside.
+    pub(super) covers_rest: bool,
+    pub(super) events: Vec<Event>,
 }
 
 impl<T> Computed<T> {
@@ -117,6 +127,24 @@ pub(super) fn compute(
         Write::Transaction(transaction) => redis::compute(replica, attempt.put, transaction, record),
         // The foreign state takes the place of a read, so the record has it already.
         Write::Merge { .. } => Ok(Computed::of(None)),
+    }
+}
+
+/// Computes a write by `actor` on a key that lies in pages. Returns `None` if it needs the whole state.
+pub(super) fn compute_on_slice(
+    replica: &mut Replica,
+    attempt: Attempt,
+    (pages, index): (&Pages, &mut Index),
+    actor: Actor,
+) -> Result<Option<Computed<Slices>>, Failure> {
+    match (&attempt.put.write, index) {
+        (Write::Update(update), Index::Map(index)) => {
+            map::compute_on_slice(replica, attempt, update, (pages, index), actor)
+        }
+        (Write::Transaction(transaction), Index::Redis(index)) => {
+            redis::compute_on_slice(replica, attempt.put, transaction, (pages, index), actor)
+        }
+        _ => Ok(None),
     }
 }
 

@@ -12,27 +12,30 @@
 //! Invariant: a stored state only grows, until it is reaped, evicted or damaged. Its entry in the hash tree changes in the same
 //! batch, and so do the dedup records of the puts that it covers (`applied`).
 
+mod fetch;
 mod local;
 mod observer;
+mod paged;
 
-use bytes::Bytes;
-
-use crate::base::id::{Incarnation, Key, RequestId};
+use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied;
-use crate::data::causality::State;
-use crate::data::record::{Record, is_indexed, state_hash};
+use crate::data::causality::{Patch, State};
+use crate::data::record::{Record, state_hash};
 use crate::node::Node;
 use crate::placement::layout::{Duty, Slot};
 use crate::serve::admission;
 use crate::shared::Shared;
 use crate::shared::effect::Event;
-use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
+use crate::shared::message::{Fetch, Message, Purpose, Refusal, Replicate};
 use crate::shared::outbox::Release;
+pub(crate) use fetch::request_to_find;
+use fetch::{answer_fetch, fetch_refusal};
 pub(crate) use local::{Loaded, Local, Replica, applied_here, load, replica, stored};
-pub(crate) use observer::{Cause, Observer, Written};
+pub(crate) use observer::{Cause, Content, Observer, Written};
+pub(crate) use paged::{Patched, load_pages, load_slice, take_paged};
 
 impl Node {
     pub(crate) fn on_replicate(
@@ -197,63 +200,18 @@ impl Node {
         at: Time,
         fetch: Fetch,
     ) -> Result<(), StoreError> {
-        let me = self.shared.me();
-        let is_owner = self.shared.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(&fetch.key), me));
-        let refusal = if self.shared.not_ready().is_some() {
-            Some(Refusal::NotReady)
-        } else if self.shared.is_expired(at, fetch.remaining_ms) {
-            Some(Refusal::Expired)
-        } else {
-            (!is_owner && !fetch.as_fallback).then_some(Refusal::NotOwner)
-        };
-        if let Some(reason) = refusal {
+        if let Some(reason) = fetch_refusal(&self.shared, at, &fetch) {
             self.shared.outbox.send(Release::Now, from, Message::FetchRefused { op: fetch.op, reason });
             return Ok(());
         }
-        if fetch.is_watched && is_owner {
+        let hint = (!self.is_owner(&fetch.key)).then(|| self.hints.read(store, &fetch.key)).transpose()?;
+        if fetch.is_watched && hint.is_none() {
             self.watches.interests.note(self.shared.now(), &fetch.key, from);
         }
-        let request = self.request_to_find(&fetch);
-        let (hash, encoded) = match is_owner {
-            // The index is enough to say that both hold the same.
-            true if request.is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash) => {
-                (fetch.known_hash, Bytes::new())
-            }
-            true => match stored(store, &fetch.key)? {
-                Ok(stored) => stored.map_or((0, Bytes::new()), |stored| (stored.hash, stored.state)),
-                Err(entry) => {
-                    self.healing.prioritize(entry.id);
-                    let refusal = Message::FetchRefused { op: fetch.op, reason: Refusal::Damaged };
-                    self.shared.outbox.send(Release::Now, from, refusal);
-                    return Ok(());
-                }
-            },
-            false => {
-                let encoded = self.hints.read(store, &fetch.key)?.encode();
-                (state_hash(&encoded), encoded)
-            }
-        };
-        let mut applied = match request {
-            Some(request) => {
-                let state = State::decode(encoded.clone()).map_err(|malformed| StoreError(malformed.0.to_owned()))?;
-                applied_here(store, &self.shared, &self.covered, &fetch.key, &state, request)?
-            }
-            None => Vec::new(),
-        };
-        let state = (hash != fetch.known_hash).then_some(encoded);
-        let was_applied = !applied.is_empty();
-        if state.is_some() && self.shared.leader().is_some() {
-            applied.extend(self.covered.newest_of(store, &fetch.key)?);
+        if let Err(entry) = answer_fetch(store, &mut self.shared, (&self.covered, hint), from, &fetch)? {
+            self.healing.prioritize(entry.id);
         }
-        let applied = applied::encode(&applied);
-        let reply = FetchReply { op: fetch.op, state, was_applied, as_fallback: !is_owner, applied };
-        self.shared.outbox.send(Release::AfterSync, from, Message::FetchReply(reply));
         Ok(())
-    }
-
-    /// The put that this node must look for to answer `fetch`, if any.
-    pub(crate) fn request_to_find(&self, fetch: &Fetch) -> Option<RequestId> {
-        fetch.request.filter(|request| !fetch.is_first_attempt || self.covered.may_have(&fetch.key, *request))
     }
 
     /// What this node holds of a key: its record if it is a primary, otherwise the merge of its
@@ -291,10 +249,10 @@ impl Node {
     }
 }
 
-fn cause_of(replicate: &Replicate) -> Cause {
+pub(crate) fn cause_of(replicate: &Replicate) -> Cause {
     match replicate.purpose {
         Purpose::Put | Purpose::Reclaim => Cause::Replicated,
-        Purpose::Merge(from) => Cause::Region { from, hash: state_hash(&replicate.state) },
+        Purpose::Merge(from) => Cause::Region { from, hash: Patch::hash_behind(&replicate.state) },
         Purpose::Repair | Purpose::Handoff | Purpose::AntiEntropy => Cause::Repair,
     }
 }

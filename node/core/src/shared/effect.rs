@@ -244,6 +244,8 @@ pub struct Status {
     pub caches: Vec<CacheStatus>,
     /// The fullest of the keys that are near a limit.
     pub large_keys: Vec<LargeKey>,
+    /// About how much memory the large keys take that are in use.
+    pub large_cache_bytes: u64,
     /// How many transactions have popped here, in each bucket that other regions share.
     pub shared_pops: BTreeMap<Bytes, u64>,
     /// The last round of reaping, and the lowest mark of a copy that may be restored together with this disk.

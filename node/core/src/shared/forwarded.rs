@@ -28,7 +28,14 @@ pub(crate) fn decode_get(bytes: &Bytes) -> Option<Get> {
     let mut r = Reader::new(bytes.clone());
     let is_get = r.u8().ok()? == GET_VERSION;
     let key = Key::new(r.bytes().ok()?, r.bytes().ok()?);
-    is_get.then_some(Get { key, mode: ReadMode::Linearizable, max_age_ms: 0, r: 0, timeout_ms: 0 })
+    is_get.then_some(Get {
+        key,
+        mode: ReadMode::Linearizable,
+        max_age_ms: 0,
+        r: 0,
+        timeout_ms: 0,
+        wanted: Default::default(),
+    })
 }
 
 pub(crate) fn encode_put(put: &Put) -> Bytes {

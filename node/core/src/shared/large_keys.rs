@@ -1,4 +1,5 @@
-//! Remembers the maps and Redis keys that have passed three quarters of `namesMax` or `valueBytesMax`.
+//! Remembers the maps and Redis keys that have passed three quarters of `namesMax`, `valueBytesMax` or
+//! `stateBytesMax`.
 //!
 //! Each owner measures what it saves, so it also sees a key shrink or go. After a restart, a key is known again with
 //! its next write.
@@ -11,8 +12,9 @@ use super::effect::{Event, Shown};
 use crate::base::config::Limits;
 use crate::base::id::Key;
 use crate::base::time::Time;
-use crate::data::causality::State;
+use crate::data::causality::{Pages, State};
 use crate::data::map::Content;
+use crate::data::redis::Type;
 
 const KEYS_MAX: usize = 16;
 const NEAR_PERCENT: u64 = 75;
@@ -42,7 +44,21 @@ pub(crate) struct LargeKeys {
 
 impl LargeKey {
     fn new(key: &Key, names: usize, bytes: usize, limits: Limits) -> Option<LargeKey> {
-        let both = [("namesMax", names, limits.names_max), ("valueBytesMax", bytes, limits.value_bytes_max)];
+        LargeKey::nearest(
+            key,
+            [("namesMax", names, limits.names_max), ("valueBytesMax", bytes, limits.value_bytes_max)],
+        )
+    }
+
+    /// The same for a key with the limits of a large one, whose state takes so many bytes.
+    fn of_large(key: &Key, names: usize, bytes: usize, limits: Limits) -> Option<LargeKey> {
+        LargeKey::nearest(
+            key,
+            [("namesMax", names, limits.members_max), ("stateBytesMax", bytes, limits.state_bytes_max)],
+        )
+    }
+
+    fn nearest(key: &Key, both: [(&'static str, usize, u32); 2]) -> Option<LargeKey> {
         let near = both.into_iter().filter(|(_, used, max)| *used as u64 * 100 > u64::from(*max) * NEAR_PERCENT);
         near.map(|(limit, used, max)| LargeKey { key: key.detached(), limit, used: used as u64, max: max.into() })
             .max_by_key(LargeKey::permille)
@@ -56,10 +72,20 @@ impl LargeKey {
 impl Shared {
     /// Notes that `key` is saved with `state`, whose encoding has `encoded_bytes`.
     pub(crate) fn note_size(&mut self, key: &Key, state: &State, encoded_bytes: usize) {
-        if !key.kind().has_items() {
-            return;
+        if key.kind().has_items() {
+            self.note_measured(key, self.measure(key, state, encoded_bytes));
         }
-        let (now, wall_ms, measured) = (self.now(), self.wall_ms(), self.measure(key, state, encoded_bytes));
+    }
+
+    /// The same for a key that lies in pages. Hidden and expired items count until a write covers them.
+    pub(crate) fn note_paged_size(&mut self, key: &Key, pages: &Pages) {
+        let measure = if self.may_be_large(key) { LargeKey::of_large } else { LargeKey::new };
+        let near = measure(key, pages.value_count(), pages.size(), self.settings.cluster.limits);
+        self.note_measured(key, near.map(|near| (near, u64::MAX)));
+    }
+
+    fn note_measured(&mut self, key: &Key, measured: Option<(LargeKey, u64)>) {
+        let (now, wall_ms) = (self.now(), self.wall_ms());
         let LargeKeys { keys, next_event } = &mut self.large_keys;
         keys.retain(|(known, ends_ms)| known.key != *key && *ends_ms > wall_ms);
         let Some((large, ends_ms)) = measured else { return };
@@ -82,9 +108,19 @@ impl Shared {
         let (limits, is_led) = (self.settings.cluster.limits, self.leader().is_some());
         // These upper bounds spare nearly all writes the cost of a read.
         let names = if is_led { encoded_bytes / NAME_BYTES_MIN } else { state.dots().count() };
-        LargeKey::new(key, names, encoded_bytes, limits)?;
+        LargeKey::new(key, names, encoded_bytes, limits)
+            .or_else(|| LargeKey::of_large(key, names, encoded_bytes, limits))?;
         let mut entries = match Shown::of(key, state, is_led, self.wall_ms()) {
+            Shown::Entries(mut entries) if self.may_be_large(key) => {
+                let ends_ms = entries.iter().map(|entry| entry.expires_ms.unwrap_or(u64::MAX)).max();
+                entries.dedup_by(|a, b| a.name == b.name);
+                return LargeKey::of_large(key, entries.len(), encoded_bytes, limits).zip(ends_ms);
+            }
             Shown::Entries(entries) => entries,
+            Shown::Redis(Some(value)) if value.kind != Type::String && self.may_be_large(key) => {
+                let near = LargeKey::of_large(key, value.fields.len(), encoded_bytes, limits);
+                return near.zip(value.expires_ms.or(Some(u64::MAX)));
+            }
             Shown::Redis(value) => value?.entries(),
             Shown::Values(_) => return None,
         };

@@ -16,6 +16,8 @@
 //!               C -> P, F    Replicate         P, F -> C    ReplicateAck | ReplicateRefused
 //! get           C -> P, F    Fetch             P, F -> C    FetchReply | FetchRefused
 //!               C -> P       Replicate(Repair)
+//! large key     C -> P       Replicate with a patch; if that does not fit, P catches up before it answers:
+//!               P -> C       Fetch(Patch)      C -> P       FetchReply with a full patch
 //! watch         C -> P       Fetch             P -> C       FetchReply, and Notify after its next save
 //! handover      P -> all     Handover::Ask     all -> P     Handover::Done
 //! listing       C -> P       ListAsk           P -> C       ListGive
@@ -43,7 +45,7 @@
 //!               b -> a       Replicate(AntiEntropy)
 //! ```
 //!
-//! Invariant: the state of a key always travels whole, never a lone value (`causality` says why).
+//! Invariant: the state of a key travels whole, or as a patch that has the same effect (`causality` says why).
 //! Not here: the form on the wire, which is protobuf (`proto/proto/driftkv/v1/peer.proto`).
 
 mod moves;
@@ -55,6 +57,8 @@ use bytes::Bytes;
 pub use crate::base::id::Mark;
 use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, Process, RegionId, RequestId};
 use crate::base::time::Time;
+use crate::data::causality::Context;
+use crate::data::map::NameRange;
 use crate::placement::chain::{Ballot, Vote};
 pub use crate::placement::layout::SyncReasons;
 use crate::shared::health::HealthReport;
@@ -143,6 +147,8 @@ pub enum Refusal {
     Malformed,
     /// The partition has taken a step that the sender has not heard of. The newer layout is on its way.
     NewerRow,
+    /// The key is large, and the question wants only a small one.
+    Large,
 }
 
 /// Asks the receiver to keep this state, which is all that the sender knows of the key.
@@ -152,7 +158,7 @@ pub struct Replicate {
     pub op: u64,
     /// The key.
     pub key: Key,
-    /// The canonical encoding of the state.
+    /// The canonical encoding of the state, or a short patch or a probe of a large one.
     pub state: Bytes,
     /// The primary that the receiver keeps it for; `None` if it is for the receiver itself.
     pub hint_for: Option<Incarnation>,
@@ -185,6 +191,24 @@ pub struct Fetch {
     pub as_fallback: bool,
     /// Whether the sender wants a notification when the receiver next saves the key.
     pub is_watched: bool,
+    /// What it wants of a key that lies in pages.
+    pub wanted: Wanted,
+}
+
+/// What a [`Fetch`] wants of a key that lies in pages. Of any other key it gets the state.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Wanted {
+    /// The whole state.
+    #[default]
+    State,
+    /// A refusal.
+    Nothing,
+    /// A full patch against this vector, but only if the receiver knows a write that the vector lacks.
+    News(Context),
+    /// A full patch against this vector.
+    Patch(Context),
+    /// The slice of a map with these names.
+    Names(NameRange),
 }
 
 /// The answer to a [`Fetch`].
@@ -192,7 +216,7 @@ pub struct Fetch {
 pub struct FetchReply {
     /// The operation of the [`Fetch`].
     pub op: u64,
-    /// The state; `None` if it has the known hash, empty bytes if the key is absent.
+    /// The state, a full patch or a slice; `None` if it has the known hash or no news, empty bytes if the key is absent.
     pub state: Option<Bytes>,
     /// Whether the put that was asked about has been applied here.
     pub was_applied: bool,

@@ -25,6 +25,8 @@ pub(crate) enum Owner {
     Comparison,
     /// An attempt to heal a damaged record.
     Healing,
+    /// A large key for which a full patch was asked.
+    CatchUp,
     /// A round of reaping, or of a handover.
     Round,
     /// This node's own vote on a layout, or a layout on its way to the disk.

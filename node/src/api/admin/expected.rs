@@ -111,7 +111,9 @@ pub fn shared_settings(config: &Config) -> BTreeMap<String, String> {
         ("--key-bytes-max", limits.key_bytes_max.to_string()),
         ("--value-bytes-max", limits.value_bytes_max.to_string()),
         ("--siblings-max", limits.siblings_max.to_string()),
-        ("--names-max", limits.names_max.to_string()),
+        // Earlier releases report their default, which must not look like a difference.
+        ("--names-max", limits.given_names_max().unwrap_or(limits.names_max).to_string()),
+        ("--state-bytes-max", limits.state_bytes_max.to_string()),
         ("--bucket", list(config.buckets.iter().map(written_bucket).collect())),
         ("--redis-database", list(config.redis.iter().map(written_database).collect())),
         ("--hint-bytes-max", limits.hint_bytes_max.to_string()),

@@ -175,6 +175,7 @@ async fn status_layout_and_digest_come_from_the_engine() {
             caches: Vec::new(),
             quotas: Vec::new(),
             large_keys: Vec::new(),
+            large_cache_bytes: 0,
             shared_pops: Default::default(),
             mark: Default::default(),
             restore_floor: Default::default(),

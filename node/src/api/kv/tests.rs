@@ -25,8 +25,15 @@ use crate::api::loopback::{connect, next, serve, soon};
 use crate::api::request_budget::Bounded;
 use crate::driver::{Handle, Inbox, Job, Outcome, ReplyTo};
 
-const LIMITS: Limits =
-    Limits { key_bytes_max: 100, value_bytes_max: 1_000, siblings_max: 10, hint_bytes_max: 1_000, names_max: 10 };
+const LIMITS: Limits = Limits {
+    key_bytes_max: 100,
+    value_bytes_max: 1_000,
+    siblings_max: 10,
+    hint_bytes_max: 1_000,
+    names_max: 10,
+    members_max: 10,
+    state_bytes_max: 1 << 20,
+};
 const ACHIEVED: Achieved = Achieved { primaries: 2, fallbacks: 0, is_strict: true, nodes: Vec::new() };
 
 async fn start() -> (String, Inbox) {

@@ -209,7 +209,10 @@ impl Served {
                     () = session.await_messages() => is_over = false,
                 }
             };
-            match session.pop(&call, began, interrupted).await {
+            client.set_popping(true);
+            let popped = session.pop(&call, began, interrupted).await;
+            client.set_popping(false);
+            match popped {
                 Some(reply) => return self.reply(reply).await,
                 None => self.session.has_quit = is_over,
             }

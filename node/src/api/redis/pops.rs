@@ -11,14 +11,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use driftkv_core::redis::{Call, Combine, Frame, Pop, Step, Transaction, Type, Value};
+use driftkv_core::redis::{Call, Combine, Frame, Pop, Snapshot, Step, Transaction, Type, Value};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::OwnedMutexGuard;
 
 use super::session::Session;
-use super::store::Store;
+use super::store::{MANY, Store};
 
 /// The most keys of one pop. Each takes a watch while it waits.
 const KEYS_MAX: usize = 256;
@@ -45,6 +45,7 @@ struct Seen {
     bookmark: Bytes,
     /// How many pops are worth a try before the next watch.
     members: usize,
+    is_large: bool,
 }
 
 /// One client in one line.
@@ -123,7 +124,8 @@ impl Session {
     async fn is_owed_to_others(&self, store: &Store<'_>, key: &Bytes, kind: Type) -> bool {
         let waiting = self.api.lines.length(&(self.database, key.clone(), kind));
         let has_few = |value: &Value| value.kind == kind && value.fields.len() <= waiting;
-        waiting > 0 && store.read(key).await.is_ok_and(|snapshot| snapshot.value.as_ref().is_none_or(has_few))
+        let is_owed = |small: Snapshot| small.value.as_ref().is_none_or(has_few);
+        waiting > 0 && store.read_small(key).await.is_ok_and(|small| small.is_some_and(is_owed))
     }
 
     /// Returns `None` if the key is empty.
@@ -160,7 +162,12 @@ impl<'a> Place<'a> {
                 tokio::time::sleep(RETRY_PAUSE).await;
                 break;
             };
-            *seen = Seen { bookmark, members };
+            // A watch cannot tell two large states apart. So one that had nothing to pop is polled, such as an expired one.
+            let is_large = members == MANY;
+            if is_large && seen.is_large {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            *seen = Seen { bookmark: if is_large { Bytes::new() } else { bookmark }, members, is_large };
         }
         self.turn = Some(seen);
         self

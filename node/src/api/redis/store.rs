@@ -12,6 +12,7 @@ use bytes::Bytes;
 use driftkv_core::config::Mode;
 use driftkv_core::effect::{Failure, Get, Health, List, Listed, Put, ReadMode, Reply, Request, Watch};
 use driftkv_core::id::{Key, RequestId};
+use driftkv_core::message::Wanted;
 use driftkv_core::redis::{Database, Frame, Outcome, SCRIPTS_MAX, STEPS_MAX, Snapshot, Step, Transaction, Type};
 use driftkv_proto::v1;
 use driftkv_wire::traceparent::Caller;
@@ -31,6 +32,8 @@ const CACHE_ADVICE: &str = "If a node or region is down, start or replace it fir
      database that holds only a cache can evict its oldest keys instead (docs/cache.md)";
 /// How long one watch of a blocking pop lasts. The rights of its user are checked before each.
 const WATCH_MS: u32 = 30_000;
+/// What a watch says of a large key, whose members it does not count.
+pub(super) const MANY: usize = usize::MAX;
 /// The first and the longest pause between two attempts.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 
@@ -78,11 +81,17 @@ impl Store<'_> {
             self.count_replies(bytes).map_err(Fault::with_unknown_outcome)?;
             return Ok((replies, self.client.hold(bytes)));
         }
-        let (snapshot, statistics) = (self.read(key).await?, &self.api.statistics);
-        let lookups = if snapshot.value.is_some() { &statistics.hits } else { &statistics.misses };
+        let statistics = &self.api.statistics;
+        let snapshot = self.read_small(key).await?;
+        let is_missing = snapshot.as_ref().is_some_and(|snapshot| snapshot.value.is_none());
+        let lookups = if is_missing { &statistics.misses } else { &statistics.hits };
         lookups.inc();
-        let outcome =
-            transaction.read(key, snapshot, self.api.kv.cluster.limits, rand::random()).map_err(Failure::from)?;
+        let outcome = match snapshot {
+            Some(snapshot) => {
+                transaction.read(key, snapshot, self.api.kv.cluster.limits, rand::random()).map_err(Failure::from)?
+            }
+            None => Box::pin(self.read_large(key, transaction)).await?,
+        };
         let bytes = outcome.size();
         let Outcome::Ran(replies) = outcome else { return Err(Fault::Aborted) };
         self.count_replies(bytes)?;
@@ -130,23 +139,45 @@ impl Store<'_> {
     }
 
     pub(super) async fn read(&self, key: &Bytes) -> Result<Snapshot, Fault> {
-        let get = self.get(key);
+        self.snapshot(self.get(key)).await?.ok_or_else(Fault::wrong_reply)
+    }
+
+    /// The same, but returns `None` if the key is large.
+    pub(super) async fn read_small(&self, key: &Bytes) -> Result<Option<Snapshot>, Fault> {
+        self.snapshot(Get { wanted: Wanted::Nothing, ..self.get(key) }).await
+    }
+
+    /// Runs a transaction of reads at the first owner of its key, which has the index.
+    async fn read_large(&self, key: &Bytes, transaction: &Transaction) -> Result<Outcome, Fault> {
+        let put = Put::of_reads(self.key(key), transaction, RequestId(0)).at_first_owner();
+        let attempt = |timeout_ms| Request::Put(Put { request: RequestId(rand::random()), timeout_ms, ..put.clone() });
+        self.repeat(|timeout_ms| self.ask(attempt(timeout_ms))).await
+    }
+
+    /// Returns `None` if the get refuses a large key, and has found one.
+    async fn snapshot(&self, get: Get) -> Result<Option<Snapshot>, Fault> {
         let get = |timeout_ms| Request::Get(Get { timeout_ms, ..get.clone() });
         match self.repeat(|timeout_ms| self.ask(get(timeout_ms))).await? {
-            Outcome::Read(snapshot) => Ok(snapshot),
+            Outcome::Read(snapshot) => Ok(Some(snapshot)),
+            Outcome::Large => Ok(None),
             _ => Err(Fault::wrong_reply()),
         }
     }
 
     /// Waits until `key` shows something else than at the bookmark `since`, or for a while. Returns how many members of
-    /// this type it has, with the next bookmark, or `None` if the watch has failed.
+    /// this type it has, with the next bookmark, or `None` if the watch has failed. Any large key has [`MANY`].
     pub(super) async fn watch(&self, key: &Bytes, kind: Type, since: Bytes) -> Option<(usize, Bytes)> {
-        let watch = self.pass.clone().permit_watch(Watch { get: self.get(key), since, wait_ms: WATCH_MS }).ok()?;
+        let watch = self
+            .pass
+            .clone()
+            .permit_watch(Watch { get: Get { wanted: Wanted::Nothing, ..self.get(key) }, since, wait_ms: WATCH_MS })
+            .ok()?;
         let watched = self.api.kv.handle.watch(watch, Caller::Silent).await.ok()?;
         let members = match &*watched.reply {
             Reply::Redis { outcome: Outcome::Read(Snapshot { value: Some(value), .. }), .. } if value.kind == kind => {
                 value.fields.len()
             }
+            Reply::Redis { outcome: Outcome::Large, .. } => MANY,
             _ => 0,
         };
         Some((members, watched.bookmark))
@@ -155,7 +186,7 @@ impl Store<'_> {
     fn get(&self, key: &Bytes) -> Get {
         let is_led = self.api.kv.cluster.mode != Mode::Leaderless;
         let mode = if is_led { ReadMode::Linearizable } else { ReadMode::Eventual };
-        Get { key: self.key(key), mode, max_age_ms: 0, r: 0, timeout_ms: 0 }
+        Get { key: self.key(key), mode, max_age_ms: 0, r: 0, timeout_ms: 0, wanted: Default::default() }
     }
 
     pub(super) async fn write(&self, key: &Bytes, transaction: &Transaction) -> Result<Vec<Frame>, Fault> {
@@ -179,7 +210,7 @@ impl Store<'_> {
                 let why = "the write was applied, but its reply was lost with the last leader".to_owned();
                 Err(Fault::Failed { kind: "ERR", why, may_be_applied: true })
             }
-            Outcome::Read(_) => Err(Fault::wrong_reply()),
+            Outcome::Read(_) | Outcome::Large => Err(Fault::wrong_reply()),
         }
     }
 
@@ -202,10 +233,12 @@ impl Store<'_> {
 
     async fn ask(&self, request: Request) -> Result<Outcome, Attempt> {
         let (pass, trace, regions) = (&mut self.pass.clone(), Caller::Silent, Vec::new());
+        let only_reads = matches!(&request, Request::Put(put) if put.write.only_reads());
         match self.api.kv.submit_and_wait(Submission { name: CALL, pass, request, trace, regions }).await {
             Ok(Reply::Redis { outcome, .. }) => Ok(outcome),
             Ok(_) => Err(Attempt::Final(Fault::wrong_reply())),
             Err(Rejection::Denied(error)) => Err(Attempt::Final(error.into())),
+            Err(Rejection::Failed(failure)) if only_reads => Err(failure.without_effect().into()),
             Err(Rejection::Failed(failure)) => Err(failure.into()),
         }
     }

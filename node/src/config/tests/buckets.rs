@@ -56,8 +56,8 @@ fn a_bucket_that_cannot_be_read_says_what_to_write() {
 #[test]
 fn a_bucket_that_does_not_fit_the_cluster_is_named_in_the_flags_spelling() {
     let report = |flags: &[&str]| problems(&[&NEEDED[..], flags].concat());
-    let all = report(&["--bucket", "a,read-quorum=4;b;b", "--names-max", "10001"]);
-    let starts = ["--names-max is 10001", "--bucket \"a\": read-quorum is 4", "--bucket \"b\": name "];
+    let all = report(&["--bucket", "a,read-quorum=4;b;b", "--names-max", "250001"]);
+    let starts = ["--names-max is 250001", "--bucket \"a\": read-quorum is 4", "--bucket \"b\": name "];
     assert!(all.len() == 3 && all.iter().zip(starts).all(|(line, start)| line.starts_with(start)), "{all:?}");
     let all = report(&["--mode", "leader", "--bucket", "a,default-ttl=1s;b,conflicts=last-write-wins"]);
     assert!(matches!(&all[..], [only] if only.starts_with("--bucket \"b\": conflicts ")), "{all:?}");

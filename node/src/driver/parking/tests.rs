@@ -113,7 +113,7 @@ impl Fixture {
 
     /// The tokens of the next batch, and the space for it.
     fn admit(&mut self, arrived: Vec<Input>) -> (Vec<u64>, Headroom) {
-        let (inputs, headroom) = self.parking.admit(arrived, &self.node, &mut self.store);
+        let (inputs, headroom) = self.parking.admit(arrived, &mut self.node, &mut self.store);
         let token = |input| match input {
             Input::Client { token, .. } | Input::Admin { token, .. } => token,
             other => panic!("{other:?}"),
@@ -191,7 +191,7 @@ fn a_prefetch_never_waits_and_is_followed_by_one_tick_that_finds_its_records() {
     drop(closed);
     fixture.await_read();
     let _closed = disk.gate.write().unwrap();
-    let (inputs, _) = fixture.parking.admit(Vec::new(), &fixture.node, &mut fixture.store);
+    let (inputs, _) = fixture.parking.admit(Vec::new(), &mut fixture.node, &mut fixture.store);
     assert!(matches!(inputs[..], [Input::Tick]) && fixture.parking.reading == 0);
     assert!(fixture.store.prefetch(&[id]) && fixture.store.scan(Space::Data, b"", None, 1).unwrap().len() == 1);
 }
@@ -204,6 +204,6 @@ fn a_prefetch_that_fails_ends_so_that_the_read_reports_why() {
     assert!(!fixture.store.prefetch(&[id]));
     fixture.parking.prefetch(&mut fixture.store);
     fixture.await_read();
-    fixture.parking.admit(Vec::new(), &fixture.node, &mut fixture.store);
+    fixture.parking.admit(Vec::new(), &mut fixture.node, &mut fixture.store);
     assert!(fixture.store.prefetch(&[id]) && fixture.store.read(id).is_err());
 }

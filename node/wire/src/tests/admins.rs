@@ -89,6 +89,7 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
             caches: Vec::new(),
             quotas: Vec::new(),
             large_keys: Vec::new(),
+            large_cache_bytes: 0,
             shared_pops: Default::default(),
             region: String::new(),
             survey: Default::default(),

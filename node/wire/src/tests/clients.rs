@@ -41,7 +41,14 @@ fn a_get_keeps_its_mode_and_options() {
         options: Some(v1::Options { r: 2, w: 9, timeout_ms: 70 }),
         ..Default::default()
     };
-    let expected = Get { key: Key::new("b", "k"), mode: ReadMode::Monotonic, max_age_ms: 0, r: 2, timeout_ms: 70 };
+    let expected = Get {
+        key: Key::new("b", "k"),
+        mode: ReadMode::Monotonic,
+        max_age_ms: 0,
+        r: 2,
+        timeout_ms: 70,
+        wanted: Default::default(),
+    };
     assert_eq!(client::get(request), Ok(expected));
 }
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_config::cluster::{ClusterConfig, Limits, Mode};
+use driftkv_config::cluster::{ClusterConfig, Mode};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
@@ -22,8 +22,15 @@ pub fn config_text(spec: &KVClusterSpec) -> String {
 }
 
 fn text(spec: &KVClusterSpec, shape: Shape) -> String {
-    let LimitsSpec { key_bytes_max, value_bytes_max, siblings_max, names_max, hint_bytes_max, disk_bytes_reserved } =
-        spec.limits;
+    let LimitsSpec {
+        key_bytes_max,
+        value_bytes_max,
+        siblings_max,
+        names_max,
+        state_bytes_max,
+        hint_bytes_max,
+        disk_bytes_reserved,
+    } = spec.limits;
     let settings = [
         ("replicas", shape.founders.to_string()),
         ("partitions", spec.partitions.to_string()),
@@ -41,7 +48,7 @@ fn text(spec: &KVClusterSpec, shape: Shape) -> String {
     // These lines appear only if the spec asks for them. Any change of the content changes the name of
     // the ConfigMap, which replaces every pod.
     let disk = disk_bytes_reserved.map(|bytes| ("disk-bytes-reserved", bytes.to_string()));
-    let names = names_max.filter(|max| *max != Limits::default().names_max).map(|max| ("names-max", max.to_string()));
+    let names = names_max.map(|max| ("names-max", max.to_string()));
     let mode = ClusterConfig::from(spec).mode;
     let mode = (mode != Mode::Leaderless).then(|| ("mode", mode.name().to_owned()));
     let tracing = spec.tracing.iter();
@@ -55,6 +62,7 @@ fn text(spec: &KVClusterSpec, shape: Shape) -> String {
         .chain(spec.default_ttl.clone().map(|ttl| ("default-ttl", ttl)))
         .chain(spec.reap_after.clone().map(|time| ("reap-after", time)))
         .chain(names)
+        .chain(state_bytes_max.map(|max| ("state-bytes-max", max.to_string())))
         .chain(buckets(&spec.buckets).map(|list| ("buckets", list)))
         // An older image refuses this key, which stops the rollout. It would ignore a variable, and never listen.
         .chain(databases(spec.databases()).map(|list| ("redis-databases", list)))

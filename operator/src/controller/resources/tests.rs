@@ -89,7 +89,9 @@ fn buckets_and_the_limit_of_names_change_the_file_only_if_they_change_what_nodes
     let text =
         |buckets, limits| config_text(&cluster(json!({"replicas": 3, "buckets": buckets, "limits": limits})).spec);
     let usual = config_text(&cluster(json!({"replicas": 3})).spec);
-    assert_eq!(text(json!([{"name": "a", "conflicts": "Siblings"}]), json!({"namesMax": 1000})), usual);
+    assert_eq!(text(json!([{"name": "a", "conflicts": "Siblings"}]), json!({})), usual);
+    let limits = json!({"namesMax": 1000, "stateBytesMax": 9000});
+    assert_eq!(text(json!([]), limits), format!("{usual}names-max: 1000\nstate-bytes-max: 9000\n"));
     let (a, b) = (json!({"name": "a", "conflicts": "LastWriteWins"}), json!({"name": "ö\"", "defaultTtl": "never"}));
     let lines = r#"names-max: 5
 buckets: [{name: "\U000000f6\"", default-ttl: never}, {name: "a", conflicts: last-write-wins}]

@@ -198,3 +198,25 @@ fn lists_and_sorted_sets_are_copied_and_inspected(up: &Up) {
     run(up, "inspect -b r board --redis").ended(0).shows(&["a = 2.5"]);
     assert_eq!(sorted(run(up, "keys -b r")), "board\t(redis)\nchat\t(redis)\n");
 }
+
+#[test]
+fn a_key_beyond_one_request_is_imported_in_parts_and_an_interrupted_import_goes_on() {
+    let up = Up::start(&manifest(3, DATABASES));
+    up.wait_for_peers(2);
+    let entries = Vec::from_iter((0..2_000).map(|number| json!({"value": format!("{number:04000}")})));
+    let line = |entries: &[_]| {
+        format!("{}\n", json!({"bucket": "r", "key": "jobs", "redis": {"entries": entries, "type": "list"}}))
+    };
+    // A part has a mebibyte, which is 260 of these.
+    import(&up, line(&entries[..520]), &[]).ended(0).shows(&["1 written"]);
+    for shown in ["1 written", "1 there before"] {
+        import(&up, line(&entries), &[]).ended(0).shows(&[shown]);
+    }
+    assert!(sorted(run(&up, "export")) == line(&entries));
+    assert_eq!(send(&up, 1, &["RPUSH jobs last"]), Reply::Integer(2_001));
+    import(&up, line(&entries), &[]).ended(0).shows(&["0 written"]);
+    import(&up, line(&entries), &["--overwrite"]).ended(0).shows(&["1 written"]);
+    assert!(sorted(run(&up, "export")) == line(&entries));
+    assert_eq!(out(&up, "keys -b r"), "jobs\t(redis)\n");
+    run(&up, "inspect -b r jobs --redis").ended(0).shows(&["type       list\n"]);
+}

@@ -6,6 +6,7 @@
 //! `MODE=room` runs regions that evict or reclaim.
 //! `make sim SCENE=NAME TRACE=1` plays one of the scripts.
 //! `DAMAGE=1` adds damaged records, hints and dedup records to the other modes, and `WATCHES=1` clients that watch.
+//! `LARGE=1` lets maps and Redis keys become large with their second name.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -68,7 +69,9 @@ fn show(counts: Counts) -> String {
         "{damaged} records damaged, {healed} healed from one copy, {merged} merged, {given_up} given up; {hints} hints and {groups} groups of deduplication records lost"
     ));
     let watches = is_set("WATCHES").then(|| format!("{changed} watches reported a change, and {unchanged} none"));
-    [Some(show_requests(counts)), damage, watches].into_iter().flatten().collect::<Vec<_>>().join("\n")
+    let [patches, full] = counts.patches;
+    let large = is_set("LARGE").then(|| format!("{patches} patches applied; {full} full patches made"));
+    [Some(show_requests(counts)), damage, watches, large].into_iter().flatten().collect::<Vec<_>>().join("\n")
 }
 
 fn show_requests(counts: Counts) -> String {
@@ -86,6 +89,7 @@ fn show_requests(counts: Counts) -> String {
         regions,
         damage: _,
         watches: _,
+        patches: _,
         takeovers,
         room: [judged, exact, evicted, reclaimed],
     } = counts;
@@ -119,8 +123,8 @@ fn report(name: &str, outcome: &Outcome) -> ExitCode {
 }
 
 fn main() -> ExitCode {
-    let [is_traced, has_damage, has_watches] = ["TRACE", "DAMAGE", "WATCHES"].map(is_set);
-    let options = Options { is_traced, only: None, mode: mode(), has_damage, has_watches };
+    let [is_traced, has_damage, has_watches, has_large_keys] = ["TRACE", "DAMAGE", "WATCHES", "LARGE"].map(is_set);
+    let options = Options { is_traced, only: None, mode: mode(), has_damage, has_watches, has_large_keys };
     if let Some(seed) = number("SEED") {
         return report(&format!("seed {seed}"), &run(seed, options));
     }

@@ -113,4 +113,6 @@ pub enum Invariant {
     OnlyOldKeysGo,
     /// Caches come down to their targets, and expired values give up their room (`run/room.rs`).
     RoomIsMade,
+    /// Applying a patch equals merging its sender's whole state (`patches_equal_merges.rs`).
+    PatchesEqualMerges,
 }

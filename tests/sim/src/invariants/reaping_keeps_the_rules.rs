@@ -78,10 +78,13 @@ impl Grants {
                 .iter()
                 .any(|slot| !matches!(slot, Slot::Held(_)))
         };
+        let (asked, own) = (&facts.layouts[&mark.version], facts.layouts.get(&envelope.layout_version));
+        // A layout that only records a level ends no round.
+        let has_only_a_level = own.is_some_and(|own| own.version == asked.version + 1 && own.level > asked.level);
         let rules = [
             (self.on_disk[node] < mark, "grants before its mark is synced"),
             (self.stamped[node] >= mark, "grants after it has sent a state with the new stamp"),
-            (envelope.layout_version != mark.version, "grants for another version of the layout"),
+            (envelope.layout_version != mark.version && !has_only_a_level, "grants for another version of the layout"),
             (keys().any(|candidate| moves(&candidate.key)), "grants a key whose partition moves"),
             (keys().any(|candidate| candidate.expires_ms > facts.clocks[node].0), "grants what has not expired"),
         ];

@@ -192,7 +192,14 @@ impl Clients {
         self.ask(
             world,
             c,
-            Request::Get(Get { key, mode: ReadMode::monotonic_if(is_monotonic), max_age_ms: 0, r, timeout_ms: 0 }),
+            Request::Get(Get {
+                key,
+                mode: ReadMode::monotonic_if(is_monotonic),
+                max_age_ms: 0,
+                r,
+                timeout_ms: 0,
+                wanted: Default::default(),
+            }),
         );
     }
 

@@ -279,7 +279,14 @@ mod tests {
                 .with_intent(intent),
             )
         };
-        let get = Request::Get(Get { key: key.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 });
+        let get = Request::Get(Get {
+            key: key.clone(),
+            mode: ReadMode::Eventual,
+            max_age_ms: 0,
+            r: 0,
+            timeout_ms: 0,
+            wanted: Default::default(),
+        });
         let done = Ok(Reply::Put {
             context: Bytes::new(),
             siblings: 1,

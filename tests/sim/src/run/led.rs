@@ -159,7 +159,8 @@ impl Led {
             if world.rng.random_range(0..100) < 45 {
                 let is_monotonic = world.rng.random_range(0..4) > 0;
                 let mode = if is_monotonic { ReadMode::Linearizable } else { ReadMode::Eventual };
-                let get = Get { key: key.clone(), mode, max_age_ms: 0, r: 0, timeout_ms: 0 };
+                let get =
+                    Get { key: key.clone(), mode, max_age_ms: 0, r: 0, timeout_ms: 0, wanted: Default::default() };
                 if is_monotonic {
                     self.begin(&key, world.now, OpKind::Read(None));
                 }

@@ -147,7 +147,16 @@ impl Clients {
 fn request(key: &Key, token: u64, change: Option<Change>) -> Request {
     let (key, id) = (key.clone(), RequestId(token.into()));
     let text = match change {
-        None => return Request::Get(Get { key, mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 }),
+        None => {
+            return Request::Get(Get {
+                key,
+                mode: ReadMode::Eventual,
+                max_age_ms: 0,
+                r: 0,
+                timeout_ms: 0,
+                wanted: Default::default(),
+            });
+        }
         Some(Change::Replace(ttl_ms)) if !key.is_redis() => {
             let put = Put::new(key, Write::value(Some(token.to_string().into())), id);
             return Request::Put(Put { ttl_ms, ..put }.with_intent(Intent::OverwriteAll));

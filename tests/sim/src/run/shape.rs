@@ -156,7 +156,7 @@ impl Shape {
         shape.tuning =
             Tuning { sync_ms, tree_interval_ms, unknown_writers_max, old_nodes: 0, reaps, maps, ..shape.tuning };
         if seed % 13 == 4 {
-            (shape.config.limits.names_max, shape.config.limits.siblings_max) = (2, 3);
+            shape.config.limits = Limits { siblings_max: 3, ..shape.config.limits.with_names_max(Some(2)) };
         }
         shape.starts_copies = seed % 9 == 2;
         shape.sequel = if seed % 11 == 2 && !shape.is_leader_mode { &[Act::Restore] } else { &[] };

@@ -105,7 +105,7 @@ impl Stage {
         let mut config = ClusterConfig { replicas, partitions: PARTITIONS, sloppy: true, ..ClusterConfig::default() };
         match set {
             Set::Hintless => config.limits.hint_bytes_max = 1,
-            Set::Limited => config.limits.names_max = 2,
+            Set::Limited => config.limits = config.limits.with_names_max(Some(2)),
             Set::Led => (config.mode, config.sloppy) = (Mode::Leader, false),
             Set::PlainFive => (config.sloppy, config.limits.hint_bytes_max) = (false, 1),
             Set::Three | Set::Four | Set::Usual | Set::PlainFour | Set::Regions(_) | Set::Room(_) => {}
@@ -218,7 +218,7 @@ impl Stage {
     /// Reads `r` replicas.
     pub fn read_some(&mut self, node: usize, key: &Key, r: u32) -> Option<Result<Reply, Failure>> {
         let mode = if self.shape.is_leader_mode { ReadMode::Linearizable } else { ReadMode::Eventual };
-        self.get(node, Get { key: key.clone(), mode, max_age_ms: 0, r, timeout_ms: 0 })
+        self.get(node, Get { key: key.clone(), mode, max_age_ms: 0, r, timeout_ms: 0, wanted: Default::default() })
     }
 
     /// Sends any read, and does not wait.

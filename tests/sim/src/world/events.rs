@@ -137,11 +137,16 @@ impl World {
         let (mut inputs, is_tick) = (std::mem::take(&mut machine.inbox), machine.tick_delay(self.now) == Some(0));
         inputs.extend(is_tick.then_some(Input::Tick));
         let (Some(running), judge) = (&mut machine.node, &mut self.clusters[machine.cluster].judge) else { return };
-        judge.steps(node, &inputs);
+        match &self.patches {
+            Some(patches) => judge.steps(node, &Vec::from_iter(inputs.iter().map(|it| patches.unfolded_input(it)))),
+            None => judge.steps(node, &inputs),
+        }
         let (before, now) = (machine.disk.last_commit(), machine.clock.read(self.now));
         judge.facts.clocks[node] = now;
         let (effects, commit) = running.run_batch(&mut machine.disk, now, inputs).expect("the store works");
         if commit > before {
+            let broken = self.patches.as_mut().and_then(|patches| patches.wrote(machine.disk.last_writes()));
+            broken.into_iter().for_each(|what| judge.breach(Invariant::PatchesEqualMerges, what));
             // Order: the oracles learn of attempts in the order in which they were made, and messages may skip some.
             judge.wrote_values(node, machine.disk.last_writes());
             if self.has_region_oracle() {
@@ -238,6 +243,8 @@ impl World {
                 Effect::Observe(event) => {
                     self.trace.note(self.now, || format!("n{node} observes {event:?}"));
                     self.judge_of_mut(node).observes(node, event);
+                    let broken = self.patches.as_mut().and_then(|patches| patches.observes(event));
+                    broken.into_iter().for_each(|what| self.breach(Invariant::PatchesEqualMerges, what));
                     self.machines[node].is_spent |= event == Event::Retired;
                 }
                 Effect::Region(effect) => self.send_afar(node, *effect),
@@ -257,7 +264,8 @@ impl World {
 
     fn send(&mut self, from: usize, to: usize, mut envelope: Envelope) {
         planted::send_lone_value(&mut envelope.message, incarnation(from));
-        self.judge_of_mut(from).sends(from, to, &envelope);
+        let whole = self.patches.as_ref().map(|patches| patches.unfolded(&envelope));
+        self.judge_of_mut(from).sends(from, to, whole.as_ref().unwrap_or(&envelope));
         if (self.is_recorded)(&envelope.message) {
             self.recorded.push(Recorded { from, to, envelope: envelope.clone() });
         }

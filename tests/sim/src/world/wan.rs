@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use driftkv_core::causality::State;
 use driftkv_core::effect::{Input, RegionEffect, RegionInput};
 use driftkv_core::message::{FencingToken, RegionAnswer, RegionCall, RegionReply, RegionRequest};
 use driftkv_core::planted::{Bug, planted};
@@ -90,7 +89,8 @@ pub(super) enum Crossing {
 
 impl World {
     pub(super) fn send_afar(&mut self, node: usize, effect: RegionEffect) {
-        self.judge_of_mut(node).sends_afar(node, &effect);
+        let whole = self.patches.as_ref().map(|patches| patches.unfolded_call(&effect));
+        self.judge_of_mut(node).sends_afar(node, whole.as_ref().unwrap_or(&effect));
         match effect {
             RegionEffect::Call { region, call } => self.call(node, region, call),
             RegionEffect::Reply { token: stream, reply } => {
@@ -245,7 +245,7 @@ impl World {
 
 fn request(request: &RegionRequest) -> String {
     let RegionRequest::States { token, states, note } = request else { return format!("{request:?}") };
-    let state = |bytes: &bytes::Bytes| trace::state(&State::decode(bytes.clone()).expect("a whole state"));
+    let state = trace::state_of;
     let states: Vec<String> = states.iter().map(|(key, bytes)| format!("{:?} {}", key.key(), state(bytes))).collect();
     format!("States {} under {:?} {note:?}", states.join(", "), token.mark)
 }

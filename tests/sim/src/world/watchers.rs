@@ -76,7 +76,7 @@ impl World {
             let key = keys[self.rng.random_range(0..keys.len().min(2))].clone();
             let mode = if self.rng.random_bool(0.5) { strict } else { ReadMode::Eventual };
             let r = u32::from(self.rng.random_bool(0.3));
-            let get = Get { key, mode, max_age_ms: 0, r, timeout_ms: 0 };
+            let get = Get { key, mode, max_age_ms: 0, r, timeout_ms: 0, wanted: Default::default() };
             self.watchers.all.push(Watcher { get, last: None, call: None });
         }
         self.after(LOOK_MS, Due::Watchers);
@@ -190,7 +190,11 @@ impl World {
         let mode = if self.config(0).mode == Mode::Leaderless { ReadMode::Monotonic } else { ReadMode::Linearizable };
         let (members, token, until) = (self.members(), self.watch_token(), until.max(self.now.plus(1_000)));
         let node = members[self.rng.random_range(0..members.len())];
-        self.ask(node, token, Request::Get(Get { key, mode, max_age_ms: 0, r: 0, timeout_ms: 0 }));
+        self.ask(
+            node,
+            token,
+            Request::Get(Get { key, mode, max_age_ms: 0, r: 0, timeout_ms: 0, wanted: Default::default() }),
+        );
         let not_before = self.now.plus(50);
         while (self.now < not_before || self.replies.iter().all(|(to, _)| *to != token)) && self.now < until {
             self.advance();

@@ -112,6 +112,7 @@ impl Talk {
                 max_age_ms: 0,
                 r: 0,
                 timeout_ms: 0,
+                wanted: Default::default(),
             }),
             _ => Request::Put(
                 Put {

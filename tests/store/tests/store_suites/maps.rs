@@ -5,6 +5,7 @@
 mod buckets;
 pub mod busy;
 mod calls;
+mod large;
 mod members;
 mod ranges;
 mod size;

@@ -2,6 +2,7 @@
 //! It starts `driftkv-node` processes on loopback. Run it with `make test T=redis`.
 
 mod collections;
+pub mod large;
 mod order;
 mod protocol;
 pub mod pubsub;

@@ -47,8 +47,8 @@ pub fn arguments(spec: &KVClusterSpec, node: &NodePlan, listen: &str, listen_red
     if let Some(bytes) = spec.limits.disk_bytes_reserved {
         flag("--disk-bytes-reserved", &bytes.to_string());
     }
-    if let Some(names) = spec.limits.names_max {
-        flag("--names-max", &names.to_string());
+    for (name, max) in [("--names-max", spec.limits.names_max), ("--state-bytes-max", spec.limits.state_bytes_max)] {
+        max.iter().for_each(|max| flag(name, &max.to_string()));
     }
     for (name, duration) in [("--default-ttl", &spec.default_ttl), ("--reap-after", &spec.reap_after)] {
         duration.iter().for_each(|duration| flag(name, duration));

@@ -91,6 +91,7 @@ impl Node {
         }
         self.watches.read_again(self.shared.now(), |key| changed.contains(&self.shared.partition_of(key)));
         self.restart_puts(store, changed)?;
+        self.catch_ups.forget(&mut self.shared, changed);
         self.restart_fetches(store, changed)
     }
 

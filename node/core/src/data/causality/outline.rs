@@ -78,7 +78,8 @@ impl Outline {
         map::is_wasteful(garbage, useful, GARBAGE_MARKED)
     }
 
-    fn count_dot(&mut self, bytes: &mut &[u8]) -> Option<()> {
+    /// Takes one dot with its payload.
+    pub(super) fn count_dot(&mut self, bytes: &mut &[u8]) -> Option<()> {
         // The counter and the request id come first.
         bytes.split_off(..8 + 16)?;
         let bits = bytes.try_get_u8().ok()?;

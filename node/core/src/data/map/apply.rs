@@ -30,7 +30,7 @@ pub(super) const PROVISIONALS_MAX: usize = 256;
 /// A counter with so many provisional increments and no per-actor count gets an empty one with the next.
 const LONE_PROVISIONALS_MAX: usize = 3;
 /// The `update_hash` of an imported count. No update has it.
-pub(super) const IMPORTED: u64 = 0;
+pub(crate) const IMPORTED: u64 = 0;
 
 /// Who writes an update, and when.
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +78,7 @@ pub(crate) enum Refusal {
     Count { count: i64 },
     TooManyNames { names: u32 },
     TooLarge { bytes: u64 },
+    StateTooLarge { bytes: u64 },
 }
 
 /// The items of one name.
@@ -86,6 +87,52 @@ type Named = Vec<(Dot, Payload)>;
 /// The state after `update`, which has passed [`Update::check`].
 /// Errors: it would let the map or one of its counts grow beyond a limit.
 pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Limits) -> Result<Applied, Refusal> {
+    let applied = write(before, update, author)?;
+    if let Some(limits) = limits_for(update, limits) {
+        check_size(before, &applied.state, author.wall_ms, &limits)?;
+    }
+    Ok(applied)
+}
+
+/// The same for a map that may be large. It is marked as such if it passes the limits of a small one.
+pub(crate) fn apply_up_to_large(
+    before: &State,
+    update: &Update,
+    author: Author,
+    limits: &Limits,
+) -> Result<Applied, Refusal> {
+    let mut applied = write(before, update, author)?;
+    let Some(limits) = limits_for(update, limits) else { return Ok(applied) };
+    let is_small = check_size(before, &applied.state, author.wall_ms, &limits).is_ok();
+    let names = |state: &State| if is_small { 0 } else { size_of(state, author.wall_ms).0 as usize };
+    check_large_size((names(before), before.size()), (names(&applied.state), applied.state.size()), &limits)?;
+    if !is_small {
+        applied.state.mark_large();
+    }
+    Ok(applied)
+}
+
+/// The limits within which `update` must stay; `None` if it only removes.
+pub(super) fn limits_for(update: &Update, limits: &Limits) -> Option<Limits> {
+    let is_import = update.imports() && !planted(Bug::ImportKeepsLimits);
+    update.grows().then(|| if is_import { limits.for_imports() } else { *limits })
+}
+
+/// Refuses to let a large map grow from so many names and bytes of state to so many.
+pub(super) fn check_large_size(before: (usize, usize), after: (usize, usize), limits: &Limits) -> Result<(), Refusal> {
+    match after {
+        (names, _) if names > before.0.max(limits.members_max as usize) => {
+            Err(Refusal::TooManyNames { names: names as u32 })
+        }
+        (_, bytes) if bytes > before.1.max(limits.state_bytes_max as usize) => {
+            Err(Refusal::StateTooLarge { bytes: bytes as u64 })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The state after `update`, whatever its size. Errors: a count would pass its limit.
+pub(super) fn write(before: &State, update: &Update, author: Author) -> Result<Applied, Refusal> {
     let (mut state, mut writing) = (before.clone(), Writing::new(before, author));
     let mut named: BTreeMap<&Bytes, Named> = update.changes().iter().map(|change| (&change.name, Vec::new())).collect();
     let mut piled = if update.grows() { writing.names_with_old_provisionals(before) } else { BTreeSet::new() };
@@ -128,8 +175,6 @@ pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Li
     new.into_iter().for_each(|(dot, payload)| state.add(dot, payload));
     writing.finish(&mut state, before);
     if update.grows() {
-        let limits = if update.imports() && !planted(Bug::ImportKeepsLimits) { limits.for_imports() } else { *limits };
-        check_size(before, &state, author.wall_ms, &limits)?;
         check_counts(before, &state, author.wall_ms, update)?;
     }
     Ok(Applied {
@@ -366,7 +411,7 @@ fn check_size(before: &State, after: &State, wall_ms: u64, limits: &Limits) -> R
 }
 
 /// How many names a read shows, and how many bytes they and their fields have.
-fn size_of(state: &State, wall_ms: u64) -> (u32, u64) {
+pub(super) fn size_of(state: &State, wall_ms: u64) -> (u32, u64) {
     let mut entries = entries(state, wall_ms);
     entries.dedup_by(|a, b| a.name == b.name);
     let field_bytes = |content: &Content| if let Content::Value(value) = content { value.len() } else { 0 };

@@ -1,6 +1,8 @@
 //! The laws of maps as properties of random histories over three replicas, and their limits.
 //! The oracle knows only which updates each replica has heard of, and which of them a remove had seen.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+mod large;
+
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;

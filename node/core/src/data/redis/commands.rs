@@ -19,7 +19,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::draft::Draft;
+use super::draft::{Draft, state_bytes};
 use super::{Allowance, Frame, Step, Type};
 use crate::base::feature::Feature;
 use Access::{Add, Change, Read, Replace, Take};
@@ -325,15 +325,13 @@ fn delete(draft: &mut Draft, _: &str, _: &[Bytes]) -> Result<Frame, Frame> {
 
 /// The bytes of one copy of the key's state, if a single write had made it. All fields count, whatever `SAMPLES` says.
 fn usage(draft: &mut Draft, _: &str, words: &[Bytes]) -> Result<Frame, Frame> {
-    const STATE_BYTES: usize = 109;
-    const FIELD_BYTES: usize = 67;
     for option in words.chunks(2) {
         match option {
             [name, count] if name.eq_ignore_ascii_case(b"SAMPLES") && number(count)? >= 0 => {}
             _ => return Err(Frame::syntax_error()),
         }
     }
-    let bytes = draft.value.as_ref().map(|value| STATE_BYTES + FIELD_BYTES * value.fields.len() + value.size());
+    let bytes = draft.value.as_ref().map(|value| state_bytes((value.fields.len(), value.size())));
     Ok(bytes.map_or(Frame::Nil, Frame::count))
 }
 

@@ -26,6 +26,10 @@ pub(super) struct Draft {
     pub(super) limits: Limits,
     /// Whether a write may be concurrent with others. It is then written even if it changes nothing here.
     pub(super) has_rivals: bool,
+    /// Whether a hash, a set, a list or a sorted set has the limits of a large key.
+    pub(super) may_be_large: bool,
+    /// How much larger its state is than if a single write had made it, as with counts.
+    pub(super) extra_bytes: usize,
     /// Whether it has written a field or a count, even if that is gone again.
     pub(super) has_written: bool,
     /// Whether it has run a pop.
@@ -94,6 +98,8 @@ impl Draft {
             wall_ms,
             limits,
             has_rivals,
+            may_be_large: false,
+            extra_bytes: 0,
             has_written: false,
             has_popped: false,
             interrupt: None,
@@ -158,6 +164,7 @@ impl Draft {
     /// Begins a new generation with this value. To have no expiry is a choice too, which wins against older ones.
     pub(super) fn replace(&mut self, Value { kind, fields, expires_ms }: Value) -> Result<(), Frame> {
         let mut next = Draft::new(None, self.wall_ms, self.limits, self.has_rivals);
+        next.may_be_large = self.may_be_large;
         next.clear();
         let fields = fields.iter().map(|(name, field)| (name.clone(), field.clone())).collect();
         next.put(kind, fields).inspect_err(|_| self.interrupt = next.interrupt.take())?;
@@ -237,7 +244,7 @@ impl Draft {
     }
 
     pub(super) fn clear(&mut self) {
-        (self.value, self.edits) = (None, Edits { is_cleared: true, ..Edits::default() });
+        (self.value, self.edits, self.extra_bytes) = (None, Edits { is_cleared: true, ..Edits::default() }, 0);
     }
 
     /// Chooses when a key that exists is gone; `None` is never.
@@ -268,15 +275,46 @@ impl Draft {
             added += usize::from(old.is_none());
             bytes = bytes + name.len() + field.len() - old.map_or(0, |old| name.len() + old.len());
         }
-        let Limits { names_max, value_bytes_max, .. } = self.limits;
-        if added > 0 && fields.len() + added > names_max as usize {
-            let why = format!("the key would have more than {names_max} fields or members (limits.namesMax)");
-            return Err(self.exceed(why));
-        }
-        if bytes > fields.size().max(value_bytes_max as usize) {
-            let why = format!("the key would have {bytes} bytes; allowed are {value_bytes_max} (limits.valueBytesMax)");
-            return Err(self.exceed(why));
-        }
-        Ok(added)
+        let (before, after) = ((fields.len(), fields.size()), (fields.len() + added, bytes));
+        let [before, after] = [before, after].map(|(count, bytes)| (count, bytes + self.extra_bytes));
+        let longest = new.iter().map(|(name, field)| name.len().max(field.len())).max().unwrap_or(0);
+        let is_large = self.may_be_large && kind != Type::String;
+        why_too_large(self.limits, is_large.then_some(longest), before, after)
+            .map_or(Ok(added), |why| Err(self.exceed(why)))
     }
+}
+
+/// The size of a state with so many names and so many bytes in its names and fields, if a single write had made it.
+pub(super) fn state_bytes((count, bytes): (usize, usize)) -> usize {
+    const STATE_BYTES: usize = 109;
+    const FIELD_BYTES: usize = 67;
+    STATE_BYTES + FIELD_BYTES * count + bytes
+}
+
+/// Why a key may not grow from so many names and bytes to so many. `longest` is the size of the longest name or field
+/// that it gets, if it has the limits of a large key.
+fn why_too_large(
+    limits: Limits,
+    longest: Option<usize>,
+    before: (usize, usize),
+    after: (usize, usize),
+) -> Option<String> {
+    let Limits { value_bytes_max, state_bytes_max, .. } = limits;
+    let (names_max, state) =
+        (if longest.is_some() { limits.members_max } else { limits.names_max }, state_bytes(after));
+    Some(match longest {
+        _ if after.0 > before.0.max(names_max as usize) => {
+            format!("the key would have more than {names_max} fields or members (limits.namesMax)")
+        }
+        None if after.1 > before.1.max(value_bytes_max as usize) => {
+            format!("the key would have {} bytes; allowed are {value_bytes_max} (limits.valueBytesMax)", after.1)
+        }
+        Some(bytes) if bytes > value_bytes_max as usize => {
+            format!("a field or member has {bytes} bytes; allowed are {value_bytes_max} (limits.valueBytesMax)")
+        }
+        Some(_) if state > state_bytes(before).max(state_bytes_max as usize) => {
+            format!("the key would take {state} bytes; allowed are {state_bytes_max} (limits.stateBytesMax)")
+        }
+        _ => return None,
+    })
 }

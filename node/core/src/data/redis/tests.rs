@@ -5,6 +5,7 @@
 mod collections;
 mod decimals;
 mod expiries;
+mod large;
 
 use bytes::{Bytes, BytesMut};
 use proptest::collection::vec;
@@ -83,6 +84,10 @@ struct Writer {
 
 impl Writer {
     fn write(&self, before: &State, transaction: &Transaction, wall_ms: u64) -> Result<Ran, Interrupt> {
+        self.with(before, wall_ms, |author, context| transaction.write(before, author, context))
+    }
+
+    fn with<T>(&self, before: &State, wall_ms: u64, run: impl FnOnce(Author, Context) -> T) -> T {
         let author = Author {
             actor: Actor { incarnation: Incarnation(self.id + 1), epoch: Epoch { boot: 1, number: 1 } },
             request: RequestId(before.hash().into()),
@@ -99,10 +104,11 @@ impl Writer {
             user,
             limits: Limits::default(),
             horizon: 0,
+            may_be_large: false,
             interpreter: None,
             holder_without: &|_| self.is_beside_0_4_0.then(String::new),
         };
-        transaction.write(before, author, context)
+        run(author, context)
     }
 }
 

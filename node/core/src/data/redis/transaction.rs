@@ -10,11 +10,12 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::apply::apply;
 use super::commands::MEMORY_USAGE;
-use super::draft::Draft;
+use super::draft::{Draft, state_bytes};
 use super::generation::dot_hash;
 use super::horizon::{is_evicted, without_evicted};
 use super::{
-    Allowance, Command, Frame, Interpreter, Interrupt, Invocation, Outcome, Script, Snapshot, Value, View, put_bytes,
+    Allowance, Command, Frame, Interpreter, Interrupt, Invocation, Outcome, Script, Snapshot, Type, Value, View,
+    put_bytes,
 };
 
 use crate::base::codec::{Malformed, Reader};
@@ -32,7 +33,11 @@ pub const SCRIPTS_MAX: usize = 16;
 /// How much larger than a key the replies of a transaction may be, and that of a script.
 const REPLY_BYTES_MORE: usize = 8 << 20;
 const SCRIPT_REPLY_BYTES_MORE: usize = 1 << 20;
+/// How large the replies may be in any case, because a large key is larger than a value.
+const REPLY_BYTES_MAX: usize = 32 << 20;
 const VERSION: u8 = 1;
+/// In the place of the flag `grows`, this marks a read of a large key. No release without those gets one.
+const ONLY_READS: u8 = 2;
 
 /// The steps for one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,6 +66,8 @@ pub enum Step {
         /// Otherwise a key that exists stays as it is.
         overwrites: bool,
     },
+    /// Adds a further part of a value from an export, if the key has so many members. It replies whether it did.
+    Extend(Value, u32),
 }
 
 /// Where a transaction runs.
@@ -71,6 +78,8 @@ pub(crate) struct Context<'a> {
     pub(crate) limits: Limits,
     /// That of its bucket.
     pub(crate) horizon: u64,
+    /// Whether the key has the limits of a large one.
+    pub(crate) may_be_large: bool,
     pub(crate) interpreter: Option<Interpreter>,
     /// Says who holds the key without having a feature; `None` if all have it.
     pub(crate) holder_without: &'a dyn Fn(Feature) -> Option<String>,
@@ -88,6 +97,11 @@ pub(crate) struct Ran {
     pub(crate) adds_items: bool,
     /// Whether it has run a pop on a key that exists.
     pub(crate) has_popped: bool,
+    /// Whether it has deleted all that the key had.
+    pub(crate) has_cleared: bool,
+    /// Whether the key is a collection, and whether it has passed the limits of a key that cannot be large.
+    pub(crate) is_collection: bool,
+    pub(crate) must_be_large: bool,
 }
 
 impl Step {
@@ -101,7 +115,7 @@ impl Step {
         match self {
             Step::Command(command, words) => command.needs_for(words),
             Step::Script(_) => Some(Allowance::Scripts),
-            Step::Restore { .. } => None,
+            Step::Restore { .. } | Step::Extend(..) => None,
         }
     }
 
@@ -114,7 +128,7 @@ impl Step {
     pub fn is_ordered(&self) -> bool {
         match self {
             Step::Command(command, words) => command.is_ordered(words),
-            Step::Script(_) => true,
+            Step::Script(_) | Step::Extend(..) => true,
             Step::Restore { overwrites, .. } => !overwrites,
         }
     }
@@ -127,13 +141,14 @@ impl Step {
                 Step::Command(_, words) => sum(words),
                 Step::Script(script) => script.text.len() + sum(&script.arguments),
                 Step::Restore { value, .. } => value.as_ref().map_or(0, Value::size),
+                Step::Extend(value, _) => value.size(),
             }
     }
 
     fn may_grow(&self) -> bool {
         match self {
             Step::Command(command, _) => command.may_grow(),
-            Step::Script(_) => true,
+            Step::Script(_) | Step::Extend(..) => true,
             Step::Restore { value, .. } => value.is_some(),
         }
     }
@@ -171,6 +186,16 @@ impl Step {
                 draft.limits = context.limits;
                 restored.map_or_else(|error| error, |()| true.into())
             }
+            Step::Extend(Value { kind, fields, .. }, offset) => {
+                if draft.value.as_ref().is_none_or(|had| had.kind != *kind || had.fields.len() != *offset as usize) {
+                    return false.into();
+                }
+                draft.limits = context.limits.for_imports();
+                let added =
+                    draft.put(*kind, fields.iter().map(|(name, field)| (name.clone(), field.clone())).collect());
+                draft.limits = context.limits;
+                added.map_or_else(|error| error, |_| true.into())
+            }
         }
     }
 
@@ -189,6 +214,11 @@ impl Step {
                 out.put_slice(&[2, u8::from(*overwrites)]);
                 Value::write(value.as_ref(), out);
             }
+            Step::Extend(value, offset) => {
+                out.put_u8(3);
+                Value::write(Some(value), out);
+                out.put_u32(*offset);
+            }
         }
     }
 
@@ -196,6 +226,8 @@ impl Step {
         let kind = r.u8()?;
         if kind == 2 {
             return Ok(Step::Restore { overwrites: r.flag()?, value: Value::read(r)? });
+        } else if kind == 3 {
+            return Ok(Step::Extend(Value::read(r)?.ok_or(Malformed("a part without members"))?, r.u32()?));
         }
         let (first, key_count) = (r.bytes()?, r.u32()?);
         let words = (0..r.count(4)?).map(|_| r.bytes()).collect::<Result<_, _>>()?;
@@ -312,11 +344,14 @@ impl Transaction {
         if r.u8()? != VERSION {
             return Err(Malformed("unknown version of a transaction"));
         }
-        let (_grows, _is_ordered, is_watched) = (r.flag()?, r.flag()?, r.flag()?);
+        let (grows, _is_ordered, is_watched) = (r.u8()?, r.flag()?, r.flag()?);
         let watched = is_watched.then(|| r.u128()).transpose()?;
         let steps: Vec<Step> = (0..r.count(1)?).map(|_| Step::read(&mut r)).collect::<Result<_, _>>()?;
         r.end()?;
         let transaction = Transaction { steps, watched };
+        if grows > ONLY_READS || (grows == ONLY_READS && transaction.is_write()) {
+            return Err(Malformed("a read that writes"));
+        }
         if transaction.is_within_limits() { Ok(transaction) } else { Err(Malformed("too many steps")) }
     }
 
@@ -335,7 +370,15 @@ impl Transaction {
         draft.seed = seed;
         self.run(
             &mut draft,
-            Context { key, user: &Bytes::new(), limits, horizon: 0, interpreter: None, holder_without: &|_| None },
+            Context {
+                key,
+                user: &Bytes::new(),
+                limits,
+                horizon: 0,
+                may_be_large: false,
+                interpreter: None,
+                holder_without: &|_| None,
+            },
         )
         .map(Outcome::Ran)
     }
@@ -346,27 +389,54 @@ impl Transaction {
         if !planted(Bug::BirthIgnoresHorizon) {
             view.time = view.time.max(context.horizon);
         }
-        let mut draft = Draft::new(view.value.clone(), author.wall_ms, context.limits, author.actor != LEADER);
-        draft.default_expires_ms = author.expires_ms;
-        draft.tag = dot_hash(Dot { actor: author.actor, counter: before.top(author.actor) + 1 });
-        draft.seed = (author.request.0 ^ (author.request.0 >> 64)) as u64;
-        let mut replies = self.run(&mut draft, context)?;
-        replies.append(&mut draft.messages);
-        let has_more =
-            |measure: fn(&Value) -> usize| draft.value.as_ref().map(measure) > view.value.as_ref().map(measure);
-        let has_grown = has_more(Value::size) || has_more(|value| value.fields.len());
+        let (draft, ran) = self.draft(view.value.as_ref(), (before.top(author.actor), 0), author, context)?;
         // `WATCH` must notice a key that has come and gone.
         let is_noticed = draft.has_written && author.actor == LEADER;
         let is_joint = draft.has_rivals && (context.holder_without)(Feature::JointExpiry).is_none();
         let state = apply(before, &view, &draft, author, is_joint).or_else(|| is_noticed.then(|| before.clone()));
         // The delete of an evicted key needs no tombstone, and the sweep that would drop that may have passed.
         let was_evicted = is_evicted(before, context.horizon) && !planted(Bug::EvictedKeyGetsTombstone);
-        let state = state.filter(|after| !(was_evicted && is_evicted(after, context.horizon)));
-        Ok(Ran { replies, state, has_grown, adds_items: draft.edits.adds_items(), has_popped: draft.has_popped })
+        Ok(Ran { state: state.filter(|after| !(was_evicted && is_evicted(after, context.horizon))), ..ran })
+    }
+
+    /// Runs its steps on `value`. `top` is the counter of the author's last dot, and `size` that of a large state in
+    /// which all shows, or else 0. The result has no state yet.
+    pub(super) fn draft(
+        &self,
+        value: Option<&Value>,
+        (top, size): (u64, usize),
+        author: Author,
+        context: Context,
+    ) -> Result<(Draft, Ran), Interrupt> {
+        let mut draft = Draft::new(value.cloned(), author.wall_ms, context.limits, author.actor != LEADER);
+        (draft.default_expires_ms, draft.may_be_large) = (author.expires_ms, context.may_be_large);
+        let usual = value.filter(|_| context.may_be_large).map(|it| state_bytes((it.fields.len(), it.size())));
+        draft.extra_bytes = usual.map_or(0, |usual| size.saturating_sub(usual));
+        draft.tag = dot_hash(Dot { actor: author.actor, counter: top + 1 });
+        draft.seed = (author.request.0 ^ (author.request.0 >> 64)) as u64;
+        let mut replies = self.run(&mut draft, context)?;
+        replies.append(&mut draft.messages);
+        let has_more = |measure: fn(&Value) -> usize| draft.value.as_ref().map(measure) > value.map(measure);
+        let (collection, limits) = (draft.value.as_ref().filter(|value| value.kind != Type::String), context.limits);
+        let is_beyond =
+            |it: &Value| it.fields.len() > limits.names_max as usize || it.size() > limits.value_bytes_max as usize;
+        let has_grown = has_more(Value::size) || has_more(|value| value.fields.len());
+        let ran = Ran {
+            replies,
+            state: None,
+            has_grown,
+            adds_items: draft.edits.adds_items(),
+            has_popped: draft.has_popped,
+            has_cleared: draft.edits.is_cleared,
+            is_collection: collection.is_some(),
+            must_be_large: has_grown && collection.is_some_and(is_beyond),
+        };
+        Ok((draft, ran))
     }
 
     fn run(&self, draft: &mut Draft, context: Context) -> Result<Vec<Frame>, Interrupt> {
-        let (mut bytes, bytes_max) = (0, context.limits.value_bytes_max as usize + REPLY_BYTES_MORE);
+        let (mut bytes, bytes_max) =
+            (0, REPLY_BYTES_MAX.max(context.limits.value_bytes_max as usize + REPLY_BYTES_MORE));
         let mut follows_script = false;
         let run = |step: &Step| {
             let reply = step.run(draft, context, follows_script);
@@ -374,7 +444,8 @@ impl Transaction {
             bytes += reply.size();
             if bytes > bytes_max {
                 draft.exceed(format_args!(
-                    "the replies for one key are beyond the limit of driftkv, which is {bytes_max} bytes"
+                    "the replies for one key are beyond the limit of driftkv, which is {bytes_max} bytes; read it in pages \
+                     with HSCAN, SSCAN, ZSCAN or LRANGE"
                 ));
             }
             draft.interrupt.take().map_or(Ok(reply), Err)
@@ -391,7 +462,19 @@ impl EncodedTransaction {
 
     /// Whether it adds no bytes to its key.
     pub(crate) fn only_removes(&self) -> bool {
-        self.0.get(1) == Some(&0)
+        self.0.get(1) != Some(&1)
+    }
+
+    /// Whether it is the read of a large key.
+    pub fn only_reads(&self) -> bool {
+        self.0.get(1) == Some(&ONLY_READS)
+    }
+
+    /// The same transaction as such a read, which needs no right to write and no copies.
+    pub(crate) fn as_read(&self) -> EncodedTransaction {
+        let mut encoded = BytesMut::from(&self.0[..]);
+        encoded.iter_mut().skip(1).take(1).for_each(|grows| *grows = ONLY_READS);
+        EncodedTransaction(encoded.freeze())
     }
 
     /// Whether it must run at the first owner of its key.

@@ -68,9 +68,10 @@ impl Value {
     }
 
     /// The value whose [`Value::entries`] have these names and fields; `None` if commands could not have made it.
-    pub fn imported(kind: Type, entries: Vec<(Bytes, Bytes)>, expires_ms: Option<u64>) -> Option<Value> {
+    /// `offset` is the number of entries in earlier parts.
+    pub fn imported(kind: Type, entries: Vec<(Bytes, Bytes)>, offset: usize, expires_ms: Option<u64>) -> Option<Value> {
         let (count, stored) = (entries.len(), |(index, (name, field)): (usize, (Bytes, Bytes))| match kind {
-            Type::List => name.is_empty().then(|| (list::imported_name(index), field)),
+            Type::List => name.is_empty().then(|| (list::imported_name(offset + index), field)),
             Type::SortedSet => Some((name, score_text(&field)?)),
             Type::String | Type::Hash | Type::Set => Some((name, field)),
         });

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use crate::base::id::CommitNo;
-use crate::base::store::{Entry, Found, Head, Pair, RecordId, Space, Store, StoreError};
-use crate::data::record::{Record, describe};
+use crate::base::store::{Entry, Found, Head, PageChanges, PagedRecord, Pair, RecordId, Space, Store, StoreError};
+use crate::data::record::{self, Record, describe};
 
 /// The change of one key in a commit.
 #[derive(Clone, Debug)]
@@ -224,6 +224,22 @@ impl Store for MemStore {
             return Ok(self.entry(id).map_or(Found::Absent, Found::Damaged));
         }
         Ok(self.view.pair(id).map_or(Found::Absent, |(key, record)| Found::Whole(Record::head(key, record))))
+    }
+
+    fn is_paged(&self, id: RecordId) -> bool {
+        self.view.pair(id).is_some_and(|(_, whole)| record::is_paged(whole))
+    }
+
+    fn paged(&self, id: RecordId, _: bool) -> Result<Found<PagedRecord>, StoreError> {
+        Ok(match self.read(id)? {
+            Found::Absent => Found::Absent,
+            Found::Whole((key, whole)) => Found::Whole(record::split(key, whole)?),
+            Found::Damaged(entry) => Found::Damaged(entry),
+        })
+    }
+
+    fn put_paged(&mut self, key: Bytes, _: Bytes, _: PageChanges, whole: &dyn Fn() -> Bytes) {
+        self.put(Space::Data, key, whole());
     }
 
     fn damaged_key(&self, id: RecordId) -> Result<Option<Bytes>, StoreError> {

@@ -176,7 +176,8 @@ fn a_read_that_would_have_to_write_is_refused_if_the_log_has_no_space() {
         net.stores[node].delete(Space::Data, keys[1].storage_key());
         net.nodes[node].look_at_log(MARGIN);
         for (token, key) in (100..).zip(keys) {
-            let get = Get { key, mode: ReadMode::Monotonic, max_age_ms: 0, r: 0, timeout_ms: 0 };
+            let get =
+                Get { key, mode: ReadMode::Monotonic, max_age_ms: 0, r: 0, timeout_ms: 0, wanted: Default::default() };
             net.input(node, Input::Client { token, has_priority: false, at: net.now, request: Request::Get(get) });
         }
         net.pass(100);

@@ -19,7 +19,14 @@ fn a_request_that_expired_in_the_queue_is_not_run() {
     let (owners, _) = net.owners();
     net.pass(6_000);
     let put = Put { timeout_ms: 10, ..put_of("late", 3) };
-    let get = Get { key: super::key(), mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 };
+    let get = Get {
+        key: super::key(),
+        mode: ReadMode::Eventual,
+        max_age_ms: 0,
+        r: 0,
+        timeout_ms: 0,
+        wanted: Default::default(),
+    };
     net.sent.clear();
     for (token, request) in [(1, Request::Put(put)), (2, Request::Get(get))] {
         net.input(owners[0], Input::Client { token, has_priority: false, at: Time(1), request });

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use bytes::Bytes;
 
 use crate::base::id::CommitNo;
+use crate::base::store::{PageChanges, PagedRecord};
 use crate::data::index::HEAD_BYTES;
 use crate::data::store::{Entry, Found, Head, MemStore, Pair, RecordId, Space, Store, StoreError};
 use crate::node::Reads;
@@ -79,6 +80,18 @@ impl Store for Counted<'_> {
         let pairs = self.store.scan(space, from, to, limit)?;
         pairs.iter().filter(|_| space == Space::Data).for_each(|(key, _)| self.count(self.id_of(key), false));
         Ok(pairs)
+    }
+
+    fn is_paged(&self, id: RecordId) -> bool {
+        self.store.is_paged(id)
+    }
+
+    fn paged(&self, id: RecordId, wants_pages: bool) -> Result<Found<PagedRecord>, StoreError> {
+        self.store.paged(id, wants_pages)
+    }
+
+    fn put_paged(&mut self, key: Bytes, head: Bytes, changes: PageChanges, whole: &dyn Fn() -> Bytes) {
+        self.store.put_paged(key, head, changes, whole);
     }
 
     fn damaged_key(&self, id: RecordId) -> Result<Option<Bytes>, StoreError> {

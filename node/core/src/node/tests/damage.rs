@@ -45,7 +45,7 @@ impl Net {
 
     /// The values that a read shows within a second.
     fn read_soon(&mut self, node: usize, mode: ReadMode) -> Result<Vec<Option<Bytes>>, Failure> {
-        let get = Get { key: key(), mode, max_age_ms: 0, r: 0, timeout_ms: 0 };
+        let get = Get { key: key(), mode, max_age_ms: 0, r: 0, timeout_ms: 0, wanted: Default::default() };
         self.input(node, Input::Client { token: 99, has_priority: false, at: self.now, request: Request::Get(get) });
         self.pass(1_000);
         let Reply::Get { siblings, .. } = self.replies.remove(&99).unwrap()? else { panic!("no values") };

@@ -30,7 +30,14 @@ fn released_features_keep_their_levels() {
 fn redis_keys_are_refused_beside_0_3_0_and_served_beside_0_4_0() {
     let failures = [LEVEL_OF_0_3_0, LEVEL_OF_0_4_0].map(|level| {
         let mut net = beside(level);
-        let get = Get { key: Key::redis(b"b", "k"), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 0 };
+        let get = Get {
+            key: Key::redis(b"b", "k"),
+            mode: ReadMode::Eventual,
+            max_age_ms: 0,
+            r: 3,
+            timeout_ms: 0,
+            wanted: Default::default(),
+        };
         net.input(0, Input::Client { token: 1, has_priority: false, at: net.now, request: Request::Get(get) });
         net.replies.remove(&1).unwrap().err()
     });

@@ -10,7 +10,7 @@ fn id_of(node: usize) -> Incarnation {
 }
 
 fn get_of(r: u32) -> Get {
-    Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r, timeout_ms: 0 }
+    Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r, timeout_ms: 0, wanted: Default::default() }
 }
 
 /// Five nodes, of which the owners of the key hold a value. With them come the owners and the fallbacks.

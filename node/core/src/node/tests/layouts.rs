@@ -171,6 +171,7 @@ fn a_member_that_missed_a_change_still_serves_and_soon_learns_of_it() {
 
 fn fetch() -> Fetch {
     Fetch {
+        wanted: Default::default(),
         op: 5,
         key: key(),
         known_hash: 0,

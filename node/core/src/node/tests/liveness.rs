@@ -12,7 +12,14 @@ fn three() -> Net {
 }
 
 fn ask(net: &mut Net, node: usize, token: u64, is_monotonic: bool) {
-    let get = Get { key: key(), mode: ReadMode::monotonic_if(is_monotonic), max_age_ms: 0, r: 0, timeout_ms: 0 };
+    let get = Get {
+        key: key(),
+        mode: ReadMode::monotonic_if(is_monotonic),
+        max_age_ms: 0,
+        r: 0,
+        timeout_ms: 0,
+        wanted: Default::default(),
+    };
     net.input(node, Input::Client { token, has_priority: false, at: net.now, request: Request::Get(get) });
 }
 
@@ -224,7 +231,7 @@ fn missed_by_one(r: u32, timeout_ms: u32) -> (Net, Vec<usize>) {
     net.cut.clear();
     net.cut(owners[0]);
     net.cut.insert(owners[1]);
-    let get = Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r, timeout_ms };
+    let get = Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r, timeout_ms, wanted: Default::default() };
     net.input(owners[2], Input::Client { token: 2, has_priority: false, at: net.now, request: Request::Get(get) });
     (net, owners)
 }

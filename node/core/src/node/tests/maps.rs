@@ -16,7 +16,14 @@ fn update(edit: Edit, request: u128) -> Put {
 }
 
 fn count(net: &mut Net, node: usize, token: u64) -> Vec<Content> {
-    let get = Get { key: Key::map("b", "k"), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 0 };
+    let get = Get {
+        key: Key::map("b", "k"),
+        mode: ReadMode::Eventual,
+        max_age_ms: 0,
+        r: 3,
+        timeout_ms: 0,
+        wanted: Default::default(),
+    };
     net.input(node, Input::Client { token, has_priority: false, at: net.now, request: Request::Get(get) });
     match &net.replies[&token] {
         Ok(Reply::Map { entries, .. }) => entries.iter().map(|entry| entry.content.clone()).collect(),

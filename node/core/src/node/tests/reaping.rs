@@ -96,7 +96,14 @@ fn the_requests_of_a_node_that_has_missed_a_mark_succeed_soon() {
     }
     let (owners, others) = net.owners();
     forget_mark(&mut net, owners[0]);
-    let request = Request::Get(Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 0 });
+    let request = Request::Get(Get {
+        key: key(),
+        mode: ReadMode::Eventual,
+        max_age_ms: 0,
+        r: 3,
+        timeout_ms: 0,
+        wanted: Default::default(),
+    });
     net.input(others[0], Input::Client { token: 20, has_priority: false, at: net.now, request });
     assert!(!net.replies.contains_key(&20), "the stamp of an answer is refused");
     net.pass(80);

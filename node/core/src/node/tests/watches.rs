@@ -12,7 +12,7 @@ use crate::shared::message::Message;
 
 fn watch_of(key: Key, since: &Bytes, wait_ms: u32) -> Watch {
     Watch {
-        get: Get { key, mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 },
+        get: Get { key, mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0, wanted: Default::default() },
         since: since.clone(),
         wait_ms,
     }

@@ -88,10 +88,15 @@ impl Backlog {
 
     /// The record at `place` has a new state.
     pub(super) fn note(&mut self, place: &[u8], state: &State, hash: u64) {
-        self.remove(place);
         // Dedup records that a move brings later may resolve a provisional increment, so each one gets another look.
         let has_provisionals = DataKind::at(place).has_provisionals() && !map::awaited_attempts(state).is_empty();
-        if let Some(reapable_ms) = if has_provisionals { Some(0) } else { self.reapable_at(place, state) } {
+        self.note_reapable(place, if has_provisionals { Some(0) } else { self.reapable_at(place, state) }, hash);
+    }
+
+    /// The same for a state that is worth a look from this time on.
+    pub(super) fn note_reapable(&mut self, place: &[u8], reapable_ms: Option<u64>, hash: u64) {
+        self.remove(place);
+        if let Some(reapable_ms) = reapable_ms {
             // A state that another reader gives back has waited before.
             let wait_ms = if self.reaped.contains(hash) { self.again_ms() } else { self.wait_ms(position(place)) };
             self.insert(position(place), reapable_ms, wait_ms);

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::id::Key;
 use crate::base::time::Time;
-use crate::data::causality::{Context, State};
+use crate::data::causality::Context;
 
 /// A map is no longer tracked when it is found compact, so that further maps get their turn.
 const TRACKED_MAX: usize = 16_384;
@@ -62,12 +62,12 @@ impl BusyMaps {
         self.tracked.get_mut(key).map(|map| map.written_at = Some(age)).is_some()
     }
 
-    /// Begins to track a map. That lasts a little longer than the wait of an idle map, which needs no pause.
-    pub(super) fn track(&mut self, key: &Key, state: &State, age: Time, reap_after_ms: u64) {
+    /// Begins to track a map that knows `old`. That lasts a little longer than the wait of an idle map, which needs no pause.
+    pub(super) fn track(&mut self, key: &Key, old: Context, age: Time, reap_after_ms: u64) {
         if self.tracked.len() < TRACKED_MAX {
             let key = key.detached();
             self.due.insert((age.plus(reap_after_ms).plus(reap_after_ms / 8), key.clone()));
-            self.tracked.insert(key, Tracked { old: state.context(), written_at: Some(age), failures: 0 });
+            self.tracked.insert(key, Tracked { old, written_at: Some(age), failures: 0 });
         }
     }
 
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn only_a_success_ends_the_doubling_of_waits() {
         let (mut maps, key) = (BusyMaps::default(), Key::map("b", "k"));
-        maps.track(&key, &State::default(), Time(0), 0);
+        maps.track(&key, Context::default(), Time(0), 0);
         let (failed, postponed, succeeded) = (Attempt::Failed, Attempt::Postponed, Attempt::Succeeded);
         let waits = [failed, failed, postponed, failed, succeeded, failed].map(|attempt| {
             maps.take_due(Time(0), 0);

@@ -142,8 +142,9 @@ impl Gateway {
         if count == 0 {
             return Vec::new();
         }
-        let entries =
-            self.queue.iter().take(count).filter_map(|queued| store.entry(store.id_of(&queued.key.storage_key())));
+        let places = self.queue.iter().take(count).map(|queued| queued.key.storage_key());
+        let unread = places.filter(|place| shared.paged.get(place).is_none());
+        let entries = unread.filter_map(|place| store.entry(store.id_of(&place)));
         self.is_prefetching = !store.prefetch(&entries.map(|entry| entry.id).collect::<Vec<_>>());
         let mut merges = Vec::new();
         for Queued { call: number, index, key, state } in

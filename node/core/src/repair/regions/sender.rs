@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use super::backlog::{Form, clock};
 use super::greetings::note_answer;
 use super::partner::{Partner, sender_at};
+use super::patches::{Outgoing, Patches};
 use super::redial;
 use crate::base::flow::{Flow, Pace};
 use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
-use crate::base::store::{Found, RecordId, Store, StoreError};
+use crate::base::store::{RecordId, Store, StoreError};
 use crate::base::time::Time;
-use crate::data::record::Stored;
 use crate::data::tree::item_hash;
 use crate::shared::Shared;
 use crate::shared::message::{Delivery, FencingToken, Fingerprint, RegionRequest};
@@ -49,6 +49,7 @@ pub(super) struct Calls {
     open_at: Option<Time>,
     /// The keys whose states are being fetched from the disk.
     unread: Vec<RecordId>,
+    patches: Patches,
     /// Why the region last refused a state, and until when that stands without another refusal.
     problem: Option<(String, Time)>,
     pub(super) states_sent: u64,
@@ -129,7 +130,8 @@ impl Partner {
             self.calls.send_at = now.plus(if is_full { 0 } else { shared.settings.region_interval_ms / GATHER_SHARE });
             self.send_hashes(shared, hashes);
         }
-        if !self.calls.unread.is_empty() && store.prefetch(&self.calls.unread) {
+        let whole = || Vec::from_iter(self.calls.unread.iter().copied().filter(|id| !self.calls.patches.has_base(*id)));
+        if !self.calls.unread.is_empty() && store.prefetch(&whole()) {
             self.send_states(store, shared, token)?;
         }
         Ok(())
@@ -148,7 +150,10 @@ impl Partner {
                 continue;
             }
             let is_young = pending.since.until(clock(shared)) < shared.region_timeout_ms();
-            if pending.form == Form::State || (pending.form == Form::Fresh && is_young) {
+            let wants_state = pending.form == Form::State || (pending.form == Form::Fresh && is_young);
+            if wants_state && self.calls.patches.is_too_soon(shared, id) {
+                self.postpone(shared, id);
+            } else if wants_state {
                 self.calls.unread.push(id);
                 bytes += u64::from(entry.bytes);
             } else {
@@ -190,7 +195,7 @@ impl Partner {
             if !self.is_sendable(shared, id, false) {
                 continue;
             }
-            let Found::Whole((place, record)) = store.read(id)? else {
+            let Some(Outgoing { place, hash, bytes: state }) = self.calls.patches.read(store, shared, id)? else {
                 self.postpone(shared, id);
                 continue;
             };
@@ -204,7 +209,6 @@ impl Partner {
                 self.postpone(shared, id);
                 continue;
             }
-            let Stored { hash, state, .. } = Stored::read(&place, record)?;
             bytes += (key.bucket().len() + key.key().len() + state.len()) as u64;
             keys.push((id, item_hash(&place, hash)));
             states.push((key, state));
@@ -250,9 +254,14 @@ impl Partner {
         let outcomes = outcomes.iter().copied().chain(std::iter::repeat(Delivery::Missing));
         for (&(id, item_hash), outcome) in call.keys.iter().zip(outcomes) {
             match (outcome, call.token) {
-                (Delivery::Stored, _) => {
+                (Delivery::Stored, token) => {
+                    token.iter().for_each(|_| self.calls.patches.confirm(id));
                     self.confirmed.insert(item_hash);
                     self.confirm(store, shared, (id, item_hash), call.read_at);
+                }
+                (Delivery::Missing, Some(_)) if self.calls.patches.refuse(id) => {
+                    self.backlog.change(id, |pending| pending.form = Form::Hash);
+                    self.backlog.send(id, true);
                 }
                 (Delivery::Missing, Some(_)) => {
                     refused += 1;

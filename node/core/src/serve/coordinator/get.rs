@@ -17,6 +17,7 @@
 
 mod ask;
 mod damage;
+mod large;
 mod reclaim;
 mod repair;
 mod reply;
@@ -32,20 +33,20 @@ use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
-use crate::data::applied::{self, Evidence};
+use crate::data::applied::Evidence;
 use crate::data::causality::State;
-use crate::data::record::state_hash;
 use crate::node::Node;
 use crate::serve::kinds;
 use crate::serve::quorum::Quorum;
 use crate::serve::replica::replica;
 use crate::serve::watch::{self, Watches};
 use crate::shared::Shared;
-use crate::shared::effect::{Achieved, Coordinator, Event, Failure, Get, Origin, ReadMode};
-use crate::shared::message::FetchReply;
+use crate::shared::effect::{Achieved, Coordinator, Failure, Get, Origin, ReadMode};
+use crate::shared::message::{FetchReply, Wanted};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
 use damage::Damage;
+use large::Sliced;
 use reserve::Reserve;
 
 /// Who needs the fold.
@@ -54,6 +55,7 @@ enum Reader {
     Client {
         token: u64,
         is_monotonic: bool,
+        wanted: Wanted,
     },
     Put(Box<PutStart>),
     /// What has expired by this time is to be covered.
@@ -92,6 +94,8 @@ pub(crate) struct FetchOp {
     request: Option<RequestId>,
     quorum: Quorum,
     fold: State,
+    /// Set once a slice is in the fold, which is then right only for the wanted names.
+    sliced: Option<Sliced>,
     known_hash: u64,
     /// What the replicas say about `request`.
     evidence: Evidence,
@@ -167,7 +171,7 @@ impl FetchOp {
     /// Gives the client with this token what the fold shows.
     fn answer(&self, shared: &mut Shared, watches: &mut Watches, token: u64, achieved: Achieved) {
         watches.on_fold(token, &self.fold, shared.wall_ms());
-        let reply = reply::shown(shared, &self.key, &self.fold, achieved);
+        let reply = self.within_slices(reply::shown(shared, &self.key, &self.fold, achieved));
         shared.respond(Origin::Client(token), Release::Now, Ok(reply));
     }
 
@@ -237,8 +241,10 @@ impl Node {
         let needed = if is_monotonic { r.max(majority) } else { r };
         let quorum = Quorum::new(needed, self.shared.is_sloppy() && !is_monotonic);
         let deadline = self.shared.deadline(at, get.timeout_ms);
-        let reader = Reader::Client { token, is_monotonic };
-        self.fetch(store, reader, get.key, None, quorum, deadline)
+        if large::is_refused(store, &mut self.shared, token, &get) {
+            return Ok(());
+        }
+        self.fetch(store, Reader::Client { token, is_monotonic, wanted: get.wanted }, get.key, None, quorum, deadline)
     }
 
     pub(crate) fn fetch_for_put(&mut self, store: &mut dyn Store, start: PutStart) -> Result<(), StoreError> {
@@ -271,6 +277,7 @@ impl Node {
             request,
             quorum,
             fold: State::default(),
+            sliced: None,
             known_hash: 0,
             evidence: Evidence::default(),
             shown: BTreeMap::new(),
@@ -297,7 +304,7 @@ impl Node {
             self.show_local(store, &mut op, stood_for)?;
         }
         if let Reader::Put(start) = &mut op.reader {
-            start.reads.begin(self.shared.now(), &op.fold);
+            start.reads.begin(self.shared.now(), start.asked_with.as_ref().unwrap_or(&op.fold.context()));
         }
         primaries.retain(|p| *p != me);
         if missing.is_empty() && self.may_ask_few(&op) {
@@ -335,24 +342,8 @@ impl Node {
         reply: FetchReply,
     ) -> Result<(), StoreError> {
         let Some(op) = self.fetches.get_mut(&reply.op) else { return Ok(()) };
-        let Ok(applied) = applied::decode(reply.applied) else {
-            self.shared.outbox.observe(Event::MalformedMessage(from));
+        let Some((hash, applied)) = op.take_in(&mut replica!(self, store), from, &reply)? else {
             return self.replace_in_fetch(store, reply.op, from, true);
-        };
-        let hash = match reply.state {
-            None => op.known_hash,
-            Some(bytes) => {
-                let hash = state_hash(&bytes);
-                let Ok(state) = State::decode(bytes) else {
-                    self.shared.outbox.observe(Event::MalformedMessage(from));
-                    return self.replace_in_fetch(store, reply.op, from, true);
-                };
-                if matches!(op.phase, Phase::Asking | Phase::Answered) {
-                    op.fold.merge(&state);
-                }
-                op.evidence.puts.extend(op.request.iter().flat_map(|request| applied::shown_in(&state, *request)));
-                hash
-            }
         };
         let asked = op.waiting.remove(from);
         if asked.is_none() && !planted(Bug::AnswersCountedTwice) {
@@ -408,7 +399,11 @@ impl Node {
                 if !matches!(op.reader, Reader::Client { .. }) {
                     return self.end_fetch(id).map_or(Ok(()), |op| self.begin_put(store, *op));
                 }
-                if op.is_monotonic() {
+                if op.lacks_names(self.shared.wall_ms()) {
+                    let Some(op) = self.end_fetch(id) else { return Ok(()) };
+                    return self.fetch(store, op.reader.of_whole(), op.key, None, op.quorum.anew(&[]), op.deadline);
+                }
+                if op.is_monotonic() && op.sliced.is_none() {
                     self.begin_monotonic(store, id)?;
                 } else {
                     self.answer_if_synced(id);
@@ -459,6 +454,11 @@ impl Node {
         op.answer(&mut self.shared, &mut self.watches, token, op.quorum.achieved());
         op.phase = Phase::Answered;
         self.answered.insert(id);
+    }
+
+    /// An owner has said that the key of a get is large.
+    pub(crate) fn answer_large(&mut self, id: u64) {
+        self.end_fetch(id).into_iter().for_each(|op| op.end_as_large(&mut self.shared));
     }
 
     fn fail_fetch(&mut self, id: u64, failure: Failure) {

@@ -22,6 +22,7 @@
 //! Not here: the checks of quotas and space, and the change of the record (`save`).
 
 mod copies;
+mod large;
 mod merge;
 mod reads;
 mod save;
@@ -41,6 +42,8 @@ use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Coordinator, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::outbox::Release;
 pub(crate) use copies::PutOp;
+use large::Ran;
+use merge::Merged;
 use reads::Reads;
 use save::{Saved, save};
 
@@ -62,6 +65,8 @@ pub(crate) struct PutStart {
     /// that have followed its retry.
     began_ms: u64,
     pub(crate) reads: Reads,
+    /// The vector of this node's record, if its read has left that out of its fold (`get/large`).
+    pub(crate) asked_with: Option<Context>,
     /// The reply that its write has computed, if any.
     reply: Option<Reply>,
 }
@@ -69,7 +74,18 @@ pub(crate) struct PutStart {
 impl PutStart {
     pub(super) fn new(shared: &Shared, origin: Origin, put: Put, context: Context, role: Role, deadline: Time) -> Self {
         let (began_ms, reads) = (shared.wall_ms(), Reads::default());
-        PutStart { origin, put, context, role, deadline, is_read_strict: true, began_ms, reads, reply: None }
+        PutStart {
+            origin,
+            put,
+            context,
+            role,
+            deadline,
+            is_read_strict: true,
+            began_ms,
+            reads,
+            asked_with: None,
+            reply: None,
+        }
     }
 
     /// Whether this is a delete that covers only its context, and has none.
@@ -127,6 +143,7 @@ impl Node {
             }
             Coordinator::AnyReplica => route(&self.shared, &self.admission, origin, &put),
         };
+        let route = self.handover.prefer_first_owner(store, &self.shared, (origin, &put), route);
         if let Err(failure) = space
             && (matches!(route, Route::Here(_)) || !self.admission.may_pass_on(&self.shared, &put))
         {
@@ -151,7 +168,10 @@ impl Node {
     pub(crate) fn coordinate(&mut self, store: &mut dyn Store, mut start: PutStart) -> Result<(), StoreError> {
         if start.put.write.is_repair() {
             match merge::merge(&mut replica!(self, store), &start)? {
-                Ok((state, encoded)) => self.replicate(store, start, &state, encoded, Some(Default::default()))?,
+                Ok(Merged::Whole(state, encoded)) => {
+                    self.replicate(store, start, &state, encoded, Some(Default::default()))?
+                }
+                Ok(Merged::Paged(copy)) => self.replicate_large(store, start, *copy, Release::AfterSync)?,
                 Err(failure) => self.shared.respond(start.origin, Release::Now, Err(failure)),
             }
             return Ok(());
@@ -186,8 +206,22 @@ impl Node {
         seen: &State,
         mut evidence: Evidence,
     ) -> Result<(), StoreError> {
+        let asked_with = start.asked_with.take();
+        if let Some(vector) = &asked_with {
+            let clock = self.reaping.provisional_clock(&self.shared, &start.put.key);
+            match large::run(&mut replica!(self, store), &mut start, (vector, clock), (seen, &evidence))? {
+                Ran::Copies(copy, release) => return self.replicate_large(store, start, *copy, release),
+                Ran::Answered => return Ok(()),
+                Ran::ReadsAgain => return self.fetch_for_put(store, start),
+                Ran::NeedsWhole => {}
+            }
+        }
         // Another attempt may have minted here while this one was reading.
-        let Ok(local) = self.read_local(store, &start.put.key)? else { return self.fetch_for_put(store, start) };
+        let has_vector =
+            |local: &Local| asked_with.as_ref().is_none_or(|vector| local.record.state.context().reaches(vector));
+        let Some(local) = self.read_local(store, &start.put.key)?.ok().filter(has_vector) else {
+            return self.fetch_for_put(store, start);
+        };
         if evidence.was_applied || !planted(Bug::DoubledForwardRunsTwice) {
             evidence.puts.extend(self.known_attempts(store, &start.put, &local.record.state)?);
             evidence.puts.extend(applied::shown_in(seen, start.put.request));

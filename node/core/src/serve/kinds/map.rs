@@ -3,17 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{Attempt, Change, Computed};
+use super::{Attempt, Change, Computed, Slices};
 use crate::base::config::Limits;
 use crate::base::feature::Feature;
 use crate::base::planted::{Bug, planted};
 use crate::data::applied::value_hash;
-use crate::data::causality::{Actor, Payload, State};
+use crate::data::causality::{Actor, Pages, Payload, State};
 use crate::data::map::{
-    self, Author, CHANGES_MAX, COUNT_MAX, Edit, EncodedUpdate, ProvisionalClock, Refusal, Update, whole,
+    self, Applied, Author, CHANGES_MAX, COUNT_MAX, Edit, EncodedUpdate, Index, ProvisionalClock, Refusal, Update, whole,
 };
 use crate::data::record::Record;
-use crate::serve::cost::Cost;
+use crate::serve::cost::{Cost, SpaceFor};
 use crate::serve::quotas::Growth;
 use crate::serve::replica::Replica;
 use crate::shared::Shared;
@@ -71,15 +71,39 @@ pub(super) fn compute(
     let Attempt { put, is_fallback, began_ms, provisional_clock } = attempt;
     let actor = replica.minting.actor_for(&put.key, record, is_fallback);
     let author = author(replica.shared, put, actor, provisional_clock, began_ms);
-    let limits = &replica.shared.settings.cluster.limits;
-    let applied = map::apply(&record.state, &decode(update)?, author, limits).map_err(|it| failure(it, limits))?;
+    let (limits, may_be_large) = (&replica.shared.limits_of(&put.key), replica.shared.may_be_large(&put.key));
+    let mut applied = match may_be_large {
+        true => map::apply_up_to_large(&record.state, &decode(update)?, author, limits)
+            .map_err(|refusal| failure_of_large(refusal, limits))?,
+        false => map::apply(&record.state, &decode(update)?, author, limits).map_err(|it| failure(it, limits))?,
+    };
+    replica.shared.mark_if_worthwhile(&put.key, &mut applied.state);
     let growth = replica.quotas.measure(put, || Growth::of_items(&record.state, &applied.state));
-    let events = [
-        applied.has_added_provisionals.then_some(Event::ProvisionalAdded),
-        applied.has_lacked_space.then_some(Event::ProvisionalsFull),
-    ];
-    let change = Change::Items { state: applied.state, actor, events: events.into_iter().flatten().collect() };
+    let change = Change::Items { events: events_of(&applied), state: applied.state, actor };
     Ok(Computed { change: Some(change), cost: Cost { growth, space: None }, reply: None })
+}
+
+/// Applies an update to a map that lies in pages. Returns `None` if it needs the whole state.
+pub(super) fn compute_on_slice(
+    replica: &mut Replica,
+    Attempt { put, began_ms, provisional_clock, .. }: Attempt,
+    update: &EncodedUpdate,
+    (pages, index): (&Pages, &mut Index),
+    actor: Actor,
+) -> Result<Option<Computed<Slices>>, Failure> {
+    let (shared, limits) = (&*replica.shared, &replica.shared.settings.cluster.limits);
+    let author = author(shared, put, actor, provisional_clock, began_ms);
+    let applied = index.apply(pages, &decode(update)?, author, limits).map_err(|it| failure_of_large(it, limits))?;
+    let Some((before, applied)) = applied else { return Ok(None) };
+    let growth = replica.quotas.measure(put, || Growth::of_items(&before, &applied.state));
+    let reply = Some(reply_to_update(shared, update, &applied.state, false));
+    let change = Some(Slices { before, events: events_of(&applied), after: applied.state, covers_rest: false });
+    Ok(Some(Computed { change, cost: Cost { growth, space: Some(SpaceFor::Write) }, reply }))
+}
+
+fn events_of(applied: &Applied) -> Vec<Event> {
+    let added = applied.has_added_provisionals.then_some(Event::ProvisionalAdded);
+    added.into_iter().chain(applied.has_lacked_space.then_some(Event::ProvisionalsFull)).collect()
 }
 
 /// Applies an update to the winner of `held`.
@@ -121,12 +145,24 @@ fn decode(update: &EncodedUpdate) -> Result<Update, Failure> {
     update.decode().map_err(|malformed| Failure::InvalidArgument(format!("changes: {}", malformed.0)))
 }
 
+/// The refusal of a map that may be large, as the client hears it.
+fn failure_of_large(refusal: Refusal, limits: &Limits) -> Failure {
+    failure(refusal, &Limits { names_max: limits.members_max, ..*limits })
+}
+
 /// A refusal as the client hears it.
 fn failure(refusal: Refusal, limits: &Limits) -> Failure {
     let too_large = |what: &str, bytes, max: u32| Failure::TooLarge { what: what.into(), bytes, bytes_max: max.into() };
     let why = match refusal {
         Refusal::NameTooLong { bytes } => return too_large("a name", bytes, limits.key_bytes_max),
         Refusal::TooLarge { bytes } => return too_large("with this update, the map", bytes, limits.value_bytes_max),
+        Refusal::StateTooLarge { bytes } => {
+            return too_large(
+                "with this update, the map's state (limits.stateBytesMax)",
+                bytes,
+                limits.state_bytes_max,
+            );
+        }
         Refusal::TooManyNames { names } => return Failure::TooManyNames { names, names_max: limits.names_max },
         Refusal::ChangeCount(count) => format!("changes: there are {count}; allowed are 1 to {CHANGES_MAX}"),
         Refusal::NamedTwice { index } => {

@@ -10,15 +10,17 @@
 use bytes::Bytes;
 
 use super::map::author;
-use super::{Change, Computed};
+use super::{Change, Computed, Slices};
 use crate::base::feature::Feature;
 use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
 use crate::data::applied::value_hash;
-use crate::data::causality::{Actor, Payload, State};
-use crate::data::map::{ProvisionalClock, whole as whole_map};
+use crate::data::causality::{Actor, Pages, Payload, State};
+use crate::data::map::{Author, ProvisionalClock, whole as whole_map};
 use crate::data::record::Record;
-use crate::data::redis::{Context, EncodedTransaction, Outcome, Ran, Step, Transaction, read, whole, without_evicted};
+use crate::data::redis::{
+    Context, EncodedTransaction, Index, Outcome, Ran, Step, Transaction, read, whole, without_evicted,
+};
 use crate::serve::cost::{Cost, SpaceFor};
 use crate::serve::quotas::Growth;
 use crate::serve::replica::Replica;
@@ -43,6 +45,9 @@ pub(super) fn check(shared: &Shared, key: &Key, transaction: &EncodedTransaction
         Step::Restore { value: Some(value), .. } => {
             let why = holder_without(shared, key, value.kind.feature()?)?;
             Some(format!("the type {} is not available yet: {why}", value.kind.name()))
+        }
+        Step::Extend(..) => {
+            Some(format!("large keys are not available yet: {}", holder_without(shared, key, Feature::LargeKeys)?))
         }
         Step::Script(_) | Step::Restore { .. } => None,
     });
@@ -119,17 +124,52 @@ fn run(
     actor: Actor,
 ) -> Result<Computed<State>, Failure> {
     let shared = &*replica.shared;
-    let author = author(shared, put, actor, ProvisionalClock::default(), shared.write_time_ms(&put.key));
-    let limits = shared.settings.cluster.limits;
+    let mut ran = in_context(shared, put, actor, |author, context| transaction.write(before, author, context))?;
+    match ran.state.as_mut() {
+        Some(state) if ran.must_be_large && shared.may_be_large(&put.key) => state.mark_large(),
+        Some(state) if ran.is_collection => shared.mark_if_worthwhile(&put.key, state),
+        _ => {}
+    }
+    Ok(judge(replica, put, transaction, before, ran))
+}
+
+/// Runs a transaction on a key that lies in pages. Returns `None` if it needs the whole state.
+pub(super) fn compute_on_slice(
+    replica: &mut Replica,
+    put: &Put,
+    transaction: &EncodedTransaction,
+    (pages, index): (&Pages, &Index),
+    actor: Actor,
+) -> Result<Option<Computed<Slices>>, Failure> {
+    let Some(transaction) = Some(decode(transaction)?).filter(|it| it.watched.is_none()) else { return Ok(None) };
+    let run = |author, context: Context| index.run(pages, &transaction, author, context);
+    let Some((before, ran)) = in_context(replica.shared, put, actor, run)? else { return Ok(None) };
+    let covers_rest = ran.has_cleared && !planted(Bug::DeleteOnSlice);
+    let Computed { change, cost, reply } = judge(replica, put, &transaction, &before, ran);
+    Ok(Some(Computed {
+        change: change.map(|after| Slices { before, after, covers_rest, events: Vec::new() }),
+        cost,
+        reply,
+    }))
+}
+
+/// Calls `run` with the author of `put` and the surroundings of its key.
+fn in_context<T>(shared: &Shared, put: &Put, actor: Actor, run: impl FnOnce(Author, Context) -> T) -> T {
     let context = Context {
         key: put.key.key(),
         user: &put.user,
-        limits,
+        limits: shared.limits_of(&put.key),
         horizon: shared.horizon_of(&put.key),
+        may_be_large: shared.may_be_large(&put.key),
         interpreter: shared.settings.interpreter,
         holder_without: &|feature| holder_without(shared, &put.key, feature),
     };
-    let Ran { replies, state, has_grown, adds_items, has_popped } = transaction.write(before, author, context)?;
+    run(author(shared, put, actor, ProvisionalClock::default(), shared.write_time_ms(&put.key)), context)
+}
+
+/// Works out what a transaction costs that has run on `before`.
+fn judge(replica: &mut Replica, put: &Put, transaction: &Transaction, before: &State, ran: Ran) -> Computed<State> {
+    let Ran { replies, state, has_grown, adds_items, has_popped, .. } = ran;
     if has_popped && replica.shared.is_shared(&put.key) {
         *replica.shared.shared_pops.entry(Bytes::copy_from_slice(&put.key.bucket_name())).or_default() += 1;
     }
@@ -138,7 +178,7 @@ fn run(
     let is_unchecked = transaction.grows_only_by_scripts() && !planted(Bug::FullDiskTakesAllScripts);
     let space = if adds_items && is_unchecked { SpaceFor::Value } else { SpaceFor::Write };
     let cost = Cost { growth, space: state.is_some().then_some(space) };
-    Ok(Computed { change: state, cost, reply: Some(reply(Outcome::Ran(replies))) })
+    Computed { change: state, cost, reply: Some(reply(Outcome::Ran(replies))) }
 }
 
 fn aborted<T>() -> Computed<T> {

@@ -3,7 +3,7 @@
 //! Invariant: the quotas, the disk's admission and each [`Observer`] hear of a write in the step that makes it.
 //! Not here: hints, which are no records (`repair/hints`).
 
-use super::{Cause, Observer, Written};
+use super::{Cause, Content, Observer, Written};
 use crate::base::id::{Key, PartitionId, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Entry, Found, RecordId, Space, Store, StoreError};
@@ -119,9 +119,12 @@ impl<'a> Replica<'a> {
         if let Some(partition) = partition.filter(|_| record.state.corrupt_dots() > 0) {
             self.shared.outbox.observe(Event::DotCorrupt(partition));
         }
-        let (place, state, hash, cause, store) = (&storage_key, &record.state, encoded.hash, self.cause, &*self.store);
-        let written = Written { key, place, partition, state, old_hash, hash, cause, store };
-        self.observers.iter_mut().for_each(|observer| observer.on_write(self.shared, &written));
+        let state = &record.state;
+        if state.is_large() && self.save_in_pages(key, old_hash, record, &encoded) {
+            return encoded;
+        }
+        self.tell_observers(key, &storage_key, Content::Whole(state), (old_hash, encoded.hash));
+        self.shared.paged.take(&storage_key);
         if let Some(feature) = feature_needed(key, state) {
             self.shared.learned.need(&key.bucket_name(), feature.level());
         }
@@ -138,6 +141,13 @@ impl<'a> Replica<'a> {
         }
         self.quotas.count(self.store, self.shared, key, 1);
         encoded
+    }
+
+    /// Reports that the record of `key`, which lies at `place`, changes from the first hash to the second.
+    pub(super) fn tell_observers(&mut self, key: &Key, place: &[u8], content: Content, (old_hash, hash): (u64, u64)) {
+        let (partition, cause) = (self.shared.ring.as_ref().map(|ring| ring.partition_of(key)), self.cause);
+        let written = Written { key, place, partition, content, old_hash, hash, cause, store: &*self.store };
+        self.observers.iter_mut().for_each(|observer| observer.on_write(self.shared, &written));
     }
 
     /// Merges `incoming` into the stored record, which the caller has read as `local`. Returns the
@@ -172,6 +182,12 @@ impl<'a> Replica<'a> {
         let is_settled = self.settle(key, &mut record.state)?;
         let is_saved = is_changed || is_settled || !is_same_epoch;
         let hash = if is_saved { self.save(key, hash, &record).hash } else { hash };
+        self.note_region_behind(key, hash, is_changed);
+        Ok(Local { record, hash, is_present: is_present || is_saved })
+    }
+
+    /// Reports it if a region has sent less than the record with this hash has.
+    pub(super) fn note_region_behind(&mut self, key: &Key, hash: u64, is_changed: bool) {
         if let Cause::Region { from, hash: sent } = self.cause
             && sent != hash
         {
@@ -180,7 +196,6 @@ impl<'a> Replica<'a> {
                 .iter_mut()
                 .for_each(|observer| observer.on_region_behind(self.shared, key, id, from, is_changed));
         }
-        Ok(Local { record, hash, is_present: is_present || is_saved })
     }
 
     /// Drops the record with this hash, because its state lies behind the horizon.

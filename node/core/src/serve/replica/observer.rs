@@ -4,7 +4,7 @@
 
 use crate::base::id::{Key, PartitionId, RegionId};
 use crate::base::store::{Entry, RecordId, Store};
-use crate::data::causality::State;
+use crate::data::causality::{Pages, State};
 use crate::shared::Shared;
 
 /// Why a record is written. That decides how other regions hear of it.
@@ -29,12 +29,19 @@ pub(crate) struct Written<'a> {
     pub(crate) place: &'a [u8],
     /// `None` if the node has no layout.
     pub(crate) partition: Option<PartitionId>,
-    pub(crate) state: &'a State,
+    pub(crate) content: Content<'a>,
     /// The hash of the state before; 0 if there was none.
     pub(crate) old_hash: u64,
     pub(crate) hash: u64,
     pub(crate) cause: Cause,
     pub(crate) store: &'a dyn Store,
+}
+
+/// The new state of a record.
+#[derive(Clone, Copy)]
+pub(crate) enum Content<'a> {
+    Whole(&'a State),
+    Paged(&'a Pages),
 }
 
 /// A protocol that keeps track of the stored records.

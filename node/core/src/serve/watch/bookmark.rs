@@ -158,7 +158,10 @@ impl Seen {
     }
 
     fn is_behind(&self, known: &Context) -> bool {
-        self.context != *known && self.context.0.iter().all(|(actor, top)| known.0.get(actor) >= Some(top))
+        // The read of a large key has no context.
+        !matches!(*self.reply, Reply::Redis { outcome: Outcome::Large, .. })
+            && self.context != *known
+            && self.context.0.iter().all(|(actor, top)| known.0.get(actor) >= Some(top))
     }
 }
 
@@ -199,6 +202,7 @@ fn items(reply: &Reply) -> Vec<Item> {
         Reply::Redis { outcome: Outcome::Read(Snapshot { value: Some(value), version, .. }), .. } => {
             vec![Item { bytes: value.size(), ..Item::new(3, &[], &version.to_be_bytes(), value.expires_ms) }]
         }
+        Reply::Redis { outcome: Outcome::Large, .. } => vec![Item::new(4, &[], &[], None)],
         Reply::Put { .. } | Reply::Redis { .. } => Vec::new(),
     }
 }

@@ -8,6 +8,7 @@ use crate::base::id::{Incarnation, Key};
 use crate::data::causality::Payload;
 use crate::data::map::Entry;
 use crate::data::redis::Outcome;
+use crate::shared::message::Wanted;
 
 /// A client request. A quorum or timeout of 0 means the cluster's default.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,6 +85,9 @@ pub struct Get {
     pub r: u32,
     /// Remaining time in milliseconds.
     pub timeout_ms: u32,
+    /// What it wants of a key that lies in pages. With `Nothing`, a Redis key is only reported as large. With `Names`, the
+    /// reply may lack the other names of a map.
+    pub wanted: Wanted,
 }
 
 /// The distinct nodes that had taken part when the answer was decided.

@@ -45,6 +45,17 @@ pub enum Event {
     Reclaimed,
     /// A key was saved that is near the limit of this name. It is reported at most once a minute.
     KeyNearLimit(&'static str),
+    /// A patch from a state with the hash `sent` has turned a record with the hash `old` into one with the hash `new`.
+    Patched {
+        /// The hash before.
+        old: u64,
+        /// That of the sender's state.
+        sent: u64,
+        /// The hash afterwards.
+        new: u64,
+    },
+    /// This work has taken a pass over a whole large key: `load`, `index`, `rewrite`, `full_patch` or `whole_copy`.
+    LargeKeyPassed(&'static str),
     /// A message of this peer was refused because it is older than a round of reaping.
     OldMark(Incarnation),
     /// A message was ignored, because it came from a copy of this peer or from one of its earlier boots.
@@ -86,6 +97,8 @@ impl Event {
             Event::MalformedMessage(_) => "messages_malformed",
             Event::OldMark(_) => "old_marks_refused",
             Event::OtherProcess(_) => "other_processes_ignored",
+            Event::Patched { .. } => "patches_applied",
+            Event::LargeKeyPassed(_) => "large_key_passes",
             Event::FreshEpoch => "fresh_epochs",
             Event::RetryRecognised => "retries_recognised",
             Event::ProvisionalAdded => "doubts_added",

@@ -122,6 +122,19 @@ impl Failure {
         }
         self
     }
+
+    /// The same failure for a put that only reads, and so has had no effect.
+    pub fn without_effect(mut self) -> Failure {
+        match &mut self {
+            Failure::QuorumNotReached { maybe_applied, .. }
+            | Failure::DeadlineExceeded { maybe_applied, .. }
+            | Failure::Damaged { maybe_applied, .. }
+            | Failure::ShuttingDown { maybe_applied } => *maybe_applied = false,
+            Failure::InDoubt(cause) => return Failure::clone(cause).without_effect(),
+            _ => {}
+        }
+        self
+    }
 }
 
 impl From<Interrupt> for Failure {

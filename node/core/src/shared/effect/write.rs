@@ -104,6 +104,14 @@ impl Put {
         Put { ttl_ms: Some(0), ..Put::new(key, Write::Transaction(EncodedTransaction(transaction.encode())), request) }
     }
 
+    /// The put that runs a `transaction` of reads at the first owner of a large key.
+    pub fn of_reads(key: Key, transaction: &Transaction, request: RequestId) -> Put {
+        Put {
+            ttl_ms: Some(0),
+            ..Put::new(key, Write::Transaction(EncodedTransaction(transaction.encode()).as_read()), request)
+        }
+    }
+
     /// The put that merges the encoded `state` which the region `from` has sent.
     pub(crate) fn of_merge(key: Key, state: Bytes, from: RegionId, w: u32) -> Put {
         Put { ttl_ms: Some(0), w, ..Put::new(key, Write::Merge { state, from }, RequestId::default()) }
@@ -157,6 +165,11 @@ impl Write {
     /// How many bytes it holds, with its context.
     pub fn size(&self) -> usize {
         self.bytes().map_or(0, Bytes::len) + self.context().len()
+    }
+
+    /// Whether it is the read of a large key, which writes nothing.
+    pub fn only_reads(&self) -> bool {
+        matches!(self, Write::Transaction(transaction) if transaction.only_reads())
     }
 
     /// Whether it writes a tombstone.

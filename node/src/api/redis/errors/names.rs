@@ -51,6 +51,7 @@ const PHRASES: &[(&str, Reason, &str)] = &[
     ("(limits.keyBytesMax)", Limit, "keyBytesMax"),
     ("(limits.valueBytesMax)", Limit, "valueBytesMax"),
     ("(limits.namesMax)", Limit, "namesMax"),
+    ("(limits.stateBytesMax)", Limit, "stateBytesMax"),
     ("have the limit raised. Expired keys count", Limit, "quota"),
     ("has no memory left for new keys", Limit, "index"),
     ("bytes left, and this write needs", Limit, "disk"),

@@ -57,6 +57,11 @@ fn all() -> impl Iterator<Item = (Bug, Invariant, Runs)> {
                 .iter()
                 .map(move |&(bug, by, mode)| (bug, by, Runs::Seeds(Options { has_damage: true, ..of(mode) }))),
         )
+        .chain(
+            seeded::LARGE
+                .iter()
+                .map(move |&(bug, by, mode)| (bug, by, Runs::Seeds(Options { has_large_keys: true, ..of(mode) }))),
+        )
         .chain(scripted::SCRIPTED.iter().map(|&(bug, by, scene)| (bug, by, Runs::Scene(scene))))
 }
 

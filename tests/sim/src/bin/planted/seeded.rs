@@ -175,6 +175,20 @@ pub const DAMAGE: &[(Bug, Invariant, Mode)] = &[
     (Bug::PartPassesDamage, Invariant::CopiesAreKept, Mode::Members),
 ];
 
+/// The same for the bugs that need large keys.
+pub const LARGE: &[(Bug, Invariant, Mode)] = &[
+    (Bug::HashWithoutTops, Invariant::PatchesEqualMerges, Mode::Redis),
+    (Bug::ShortPatchUnchecked, Invariant::PatchesEqualMerges, Mode::Redis),
+    (Bug::ShortPatchByVector, Invariant::PatchesEqualMerges, Mode::Maps),
+    (Bug::OnlyNewGaps, Invariant::PatchesEqualMerges, Mode::Redis),
+    (Bug::VectorNotChecked, Invariant::PatchesEqualMerges, Mode::Regions),
+    (Bug::KnownItemsAdded, Invariant::PatchesEqualMerges, Mode::Redis),
+    (Bug::NoOtherMember, Invariant::ExpiriesAreKept, Mode::Redis),
+    (Bug::DeleteOnSlice, Invariant::RemovedForGood, Mode::Redis),
+    (Bug::CleanAfterMerge, Invariant::RemovedForGood, Mode::Redis),
+    (Bug::CleanAfterExpiry, Invariant::RepliesAreExact, Mode::Redis),
+];
+
 /// The same between regions.
 pub const REGIONS: &[(Bug, Invariant)] = &[
     (Bug::OnlyCoordinatorNotes, Invariant::RegionsConverge),

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use driftkv_core::effect::{Get, Intent, Put, ReadMode, Request, Write};
 use driftkv_core::id::{Key, RequestId};
-use driftkv_core::map::{Change, Edit, Update};
+use driftkv_core::map::{Change, Edit, NameRange, Update};
+use driftkv_core::message::Wanted;
 use driftkv_core::time::Time;
 use rand::RngExt;
 
@@ -243,7 +244,10 @@ impl Clients {
             } else {
                 ReadMode::monotonic_if(chance(world, 20))
             };
-            return Some(Request::Get(Get { key, mode, max_age_ms: 0, r, timeout_ms: 0 }));
+            // A range with all names is read in slices, and the oracle can still judge it.
+            let wants_slices = world.patches.is_some() && key.is_map() && chance(world, 70);
+            let wanted = if wants_slices { Wanted::Names(NameRange::default()) } else { Wanted::State };
+            return Some(Request::Get(Get { key, mode, max_age_ms: 0, r, timeout_ms: 0, wanted }));
         }
         let put = if is_plain { self.plain(world, &key) } else { self.update(world, &key) };
         let ttl_ms = chance(world, self.mix.mortal).then(|| world.rng.random_range(0..8) * 100);

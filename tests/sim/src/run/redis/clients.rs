@@ -168,7 +168,7 @@ impl Clients {
         let (key, id) = (key.clone(), RequestId(u128::from(self.next) << 64 | 0x5eed));
         let mode = if self.shape.is_leader_mode { ReadMode::Linearizable } else { ReadMode::Eventual };
         let request = match &wish.transaction {
-            None => Request::Get(Get { key, mode, max_age_ms: 0, r: 0, timeout_ms: 0 }),
+            None => Request::Get(Get { key, mode, max_age_ms: 0, r: 0, timeout_ms: 0, wanted: Default::default() }),
             Some(transaction) => {
                 self.ambush.lay(world, node, self.ambushed);
                 let put = Put::of_transaction(key, transaction, id);

@@ -195,8 +195,14 @@ impl Clients {
         let copies = world.judge_of(node).facts.config.replication_factor;
         if chance(world, 20) {
             let mode = ReadMode::monotonic_if(!key.is_redis() && chance(world, 40));
-            let get =
-                Get { key: key.clone(), mode, max_age_ms: 0, r: world.rng.random_range(0..=copies), timeout_ms: 0 };
+            let get = Get {
+                key: key.clone(),
+                mode,
+                max_age_ms: 0,
+                r: world.rng.random_range(0..=copies),
+                timeout_ms: 0,
+                wanted: Default::default(),
+            };
             let token = self.writer.ask(world, node, Request::Get(get));
             // A restored copy has the id of its original, which would take its context even for a local key.
             if key != local_key() || !world.judge_of(node).was_restored() {

@@ -91,7 +91,14 @@ fn a_node_halts_while_its_disk_stalls(stage: &mut Stage) {
 }
 
 fn get(stage: &Stage) -> Get {
-    Get { key: stage.plain.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 }
+    Get {
+        key: stage.plain.clone(),
+        mode: ReadMode::Eventual,
+        max_age_ms: 0,
+        r: 0,
+        timeout_ms: 0,
+        wanted: Default::default(),
+    }
 }
 
 fn within(stage: &mut Stage, ms: u64, what: &str, holds: impl Fn(&Stage) -> bool) {

@@ -11,19 +11,19 @@ use tokio::task::JoinSet;
 use super::{ask, connect, expect, start};
 
 /// Sends a line to a node without waiting for its reply.
-async fn begin(cluster: &Cluster, node: usize, line: &str) -> Connection {
+pub(super) async fn begin(cluster: &Cluster, node: usize, line: &str) -> Connection {
     let mut connection = connect(cluster, node).await;
     connection.send(format!("{line}\r\n").as_bytes()).await.unwrap();
     connection
 }
 
-async fn blocked(cluster: &Cluster, node: usize, count: usize) {
+pub(super) async fn blocked(cluster: &Cluster, node: usize, count: usize) {
     let (mut connection, line) = (connect(cluster, node).await, format!("blocked_clients:{count}"));
     eventually(&line, async || ask(&mut connection, "INFO clients").await.lines().any(|it| it == line).then_some(()))
         .await;
 }
 
-async fn total(cluster: &Cluster, metric: &str, labels: &[&str]) -> f64 {
+pub(super) async fn total(cluster: &Cluster, metric: &str, labels: &[&str]) -> f64 {
     let mut sum = 0.0;
     for node in 0..cluster.nodes.len() {
         sum += Page::fetch(cluster, node).await.sum(metric, labels);

@@ -7,6 +7,7 @@ use driftkv_harness::regions::{Link, delivered};
 use driftkv_harness::resp::Connection;
 
 use super::{old, released, run, start_as, upgrade_node};
+use crate::redis::large::fill;
 
 const DATABASE: &str = "0,bucket=redis,allow=Counters+Conditions+PerRegion";
 const ADD: [&str; 3] = ["INCRBYFLOAT", "price", "0.5"];
@@ -174,4 +175,29 @@ async fn lists_wait_for_an_older_region_and_the_status_warns_of_their_pops() {
     assert_eq!(ask(&us, &["LPOP", "jobs"]).await, "a");
     status_says(&us, "pop").await;
     replies(&eu, &["LRANGE", "jobs", "0", "-1"], "[b]").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of release 0.4.0: make test T=rolling"]
+async fn a_key_of_the_old_release_grows_once_all_members_and_regions_are_new() {
+    let (mut eu, mut us) =
+        (Cluster::start(old(Shape::of(3).with_redis(&[DATABASE]))).await, Cluster::start(old(alone())).await);
+    let _link = Link::declare([&eu, &us], "redis").await;
+    delivered([&eu, &us]).await;
+    fill(&mut Connection::open(&eu.redis_address(0)).await, "SADD tags", "tag-#", 1_000).await;
+    let more = ["SADD", "tags", "more"];
+    for node in 0..3 {
+        upgrade_node(&mut eu, node).await;
+        replies(&eu, &["SCARD", "tags"], "1000").await;
+        eventually("the old limit holds", async || ask(&eu, &more).await.contains("limits.namesMax").then_some(()))
+            .await;
+    }
+    upgrade_node(&mut us, 0).await;
+    replies(&eu, &["SREM", "tags", "tag-0"], "1").await;
+    replies(&eu, &["SADD", "tags", "tag-0"], "1").await;
+    status_says(&eu, "release 0.4.0 can still open this data").await;
+    replies(&eu, &more, "1").await;
+    replies(&us, &["SCARD", "tags"], "1001").await;
+    cannot_go_back(&mut eu, 2).await;
+    cannot_go_back(&mut us, 0).await;
 }

@@ -52,12 +52,15 @@ async fn each_command_needs_tls_a_valid_token_and_the_right_to_its_bucket() {
     expect(&strangers.map(|line| (line, "NOAUTH"))).await;
     expect(&[("AUTH wrong", "WRONGPASS"), ("AUTH other TOKEN", "WRONGPASS"), ("GET k", "NOAUTH")]).await;
     expect(&[("AUTH shop TOKEN", "OK"), ("AUTH default TOKEN", "OK"), ("AUTH wrong", "WRONGPASS")]).await;
+    let members = Vec::from_iter((0..1_500).map(|number| number.to_string())).join(" ");
+    expect(&[(&format!("SADD large {members}"), "1500")]).await;
     expect(&[("SET k v", "OK"), ("FLUSHALL", "NOPERM"), ("SELECT 1", "OK")]).await;
     expect(&["GET k", "SET k v", "SCAN 0", "DBSIZE", "RENAME k l"].map(|line| (line, "NOPERM"))).await;
 
     keyring.spec.users[0] = user("shop", &["carts"], &[]);
     keyring.settle(&cluster).await;
     expect(&[("SELECT 0", "OK"), ("GET k", "v"), ("DEL k", "NOPERM"), ("GETEX k PX 1", "NOPERM")]).await;
+    expect(&[("SCARD large", "1500"), ("SREM large 1", "NOPERM")]).await;
     keyring.spec.users[0].tokens = vec![2];
     keyring.settle(&cluster).await;
     expect(&[("GET k", "NOAUTH"), ("PING", "NOAUTH")]).await;

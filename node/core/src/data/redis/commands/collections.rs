@@ -15,6 +15,8 @@ use crate::data::redis::{Frame, ScanOptions, Type};
 const MATCH_STEPS_MAX: usize = 4 << 20;
 /// A page has about so many names, unless `COUNT` asks for more. Each page costs a pass over all names.
 const PAGE_NAMES: (u64, u64) = (1_000, 10_000);
+/// It has fewer if they would have much more than this size.
+const PAGE_BYTES: u64 = 1 << 20;
 /// All cursors are below this, so that JavaScript can hold them.
 const CURSOR_END: u64 = 1 << 53;
 
@@ -104,7 +106,8 @@ pub(super) fn scan(draft: &mut Draft, command: &str, words: &[Bytes]) -> Result<
         return Err(Frame::syntax_error());
     }
     let wanted = options.count.unwrap_or(0).clamp(PAGE_NAMES.0, PAGE_NAMES.1);
-    let end = cursor.saturating_add(CURSOR_END.div_ceil((fields.len() as u64).div_ceil(wanted).max(1)));
+    let pages = (fields.len() as u64).div_ceil(wanted).max(fields.size() as u64 / PAGE_BYTES).max(1);
+    let end = cursor.saturating_add(CURSOR_END.div_ceil(pages));
     let is_on_page = |name: &Bytes| (cursor..end).contains(&(XxHash3_64::oneshot(name) % CURSOR_END));
     let page = Vec::from_iter(fields.iter().filter(|(name, _)| is_on_page(name)));
     let steps = options.pattern.iter().flat_map(|pattern| page.iter().map(|(name, _)| pattern.cost(name.len())));

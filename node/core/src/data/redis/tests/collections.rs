@@ -40,7 +40,7 @@ fn pushes_of_one_millisecond_do_not_hide_each_other() {
 
 #[test]
 fn equal_imports_of_a_list_that_miss_each_other_give_one_list() {
-    let list = Value::imported(Type::List, vec![(Bytes::new(), "a".into()); 3], None);
+    let list = Value::imported(Type::List, vec![(Bytes::new(), "a".into()); 3], 0, None);
     let import = Transaction::of(Step::Restore { value: list.clone(), overwrites: false });
     let [mut state, other] = [1, 2].map(|writer| write(&State::default(), &import, writer, START_MS).state.unwrap());
     state.merge(&other);

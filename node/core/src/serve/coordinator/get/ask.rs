@@ -51,6 +51,7 @@ impl Node {
         id: u64,
         mut count: usize,
     ) -> Result<(), StoreError> {
+        op.renew_vector(store, &self.shared);
         while count > 0
             && let Some(owner) = op.reserve.take(self.shared.now().plus(self.hedge.delay_ms()))
         {
@@ -126,6 +127,7 @@ impl Node {
             remaining_ms: self.shared.remaining(op.deadline),
             as_fallback: stands_for.is_some(),
             is_watched: op.is_watched(),
+            wanted: op.wanted(),
         })
     }
 
@@ -154,7 +156,8 @@ impl Node {
         op: &mut FetchOp,
         stands_for: Option<Incarnation>,
     ) -> Result<(), StoreError> {
-        let local = match self.read_local(store, &op.key)? {
+        let paged = op.own_paged(store, &mut self.shared)?.transpose();
+        let local = match paged.map_or_else(|| self.read_local(store, &op.key), Ok)? {
             Ok(local) => local,
             Err(entry) => {
                 self.healing.prioritize(entry.id);

@@ -111,7 +111,7 @@ impl Node {
             return self.finish_monotonic(id);
         }
         let is_read = matches!(op.phase, Phase::Asking) && op.quorum.is_reached();
-        if !is_read || !matches!(op.reader, Reader::Client { is_monotonic: false, .. }) {
+        if !is_read || !op.answers_without_repair() {
             return;
         }
         self.answer_if_synced(id);
@@ -142,6 +142,10 @@ impl Node {
     /// After the answer, sends the fold to every primary that showed less.
     pub(super) fn repair_shown(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
         let Some(op) = self.end_fetch(id).filter(|op| !op.is_agreed()) else { return Ok(()) };
+        if op.sliced.is_some() {
+            self.antientropy.mark_dirty(op.partition);
+            return Ok(());
+        }
         let (hash, state) = (op.fold.hash(), op.fold.encode());
         if op.shown.values().any(|shown| *shown != hash) {
             self.shared.outbox.observe(Event::StaleRead);

@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
+use super::large::{Sent, WholeCopy};
 use super::{PutStart, merge};
 use crate::base::id::{CommitNo, Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
@@ -30,8 +31,11 @@ pub(crate) struct PutOp {
     origin: Origin,
     pub(crate) key: Key,
     partition: PartitionId,
-    state: Bytes,
+    copy: Sent,
+    /// The hash of those bytes, which an acknowledgement names.
     hash: u64,
+    /// The whole state, once a node has needed it in the place of a patch.
+    whole: Option<WholeCopy>,
     purpose: Purpose,
     quorum: Quorum,
     pub(crate) waiting: Waiting,
@@ -57,9 +61,51 @@ pub(crate) struct PutOp {
 }
 
 impl PutOp {
+    fn new(shared: &Shared, start: PutStart, reply: Reply, copy: Sent, applied: Option<Bytes>) -> PutOp {
+        let PutStart { origin, put, deadline, is_read_strict, .. } = start;
+        let partition = shared.partition_of(&put.key);
+        PutOp {
+            origin,
+            partition,
+            hash: state_hash(&copy.bytes),
+            whole: None,
+            purpose: merge::purpose(&put, &copy.bytes),
+            quorum: Quorum::new(put.w, shared.is_sloppy()).anew(shared.moving(partition)),
+            waiting: Waiting::default(),
+            fallbacks: VecDeque::new(),
+            skipped: Vec::new(),
+            is_local_pending: true,
+            stands_for: None,
+            has_replied: false,
+            is_ordered: put.write.coordinator() == Coordinator::FirstOwner,
+            has_met_damage: false,
+            deadline,
+            // Nobody knows what the earlier attempt of a retry had read.
+            has_found_all: !shared.is_sloppy()
+                || !put.write.replaces_what_it_finds()
+                || (is_read_strict && applied.is_none()),
+            reply,
+            applied: applied.unwrap_or_default(),
+            gate: None,
+            copy,
+            key: put.key,
+        }
+    }
+
+    /// Whether a fallback is to hold the state of a large key. It has no base for a patch, so it gets all of it.
+    fn gives_whole_hint(&mut self, shared: &mut Shared) -> bool {
+        let here = self.is_local_pending.then_some((shared.me(), self.stands_for));
+        let is_needed =
+            shared.is_sloppy() && !self.has_replied && !self.quorum.is_reached_with(self.waiting.hopeful().chain(here));
+        if is_needed && !self.fallbacks.is_empty() && self.whole.is_none() {
+            self.whole = self.copy.whole_copy(shared);
+        }
+        is_needed && self.whole.is_some()
+    }
+
     /// The state for which it collects copies.
     pub(crate) fn state_under_way(&self) -> Option<State> {
-        State::decode(self.state.clone()).ok()
+        Some(self.copy.state())
     }
 
     pub(crate) fn ordered_partition(&self) -> Option<PartitionId> {
@@ -79,43 +125,32 @@ impl Node {
     pub(super) fn replicate(
         &mut self,
         store: &mut dyn Store,
-        start: PutStart,
+        mut start: PutStart,
         state: &State,
         encoded: Bytes,
         applied: Option<Bytes>,
     ) -> Result<(), StoreError> {
-        let PutStart { origin, put, role, deadline, is_read_strict, reply, .. } = start;
-        let was_applied = applied.is_some();
-        let partition = self.shared.partition_of(&put.key);
-        let op = PutOp {
-            origin,
-            partition,
-            hash: state_hash(&encoded),
-            purpose: merge::purpose(&put, &encoded),
-            quorum: Quorum::new(put.w, self.shared.is_sloppy()).anew(self.shared.moving(partition)),
-            waiting: Waiting::default(),
-            fallbacks: VecDeque::new(),
-            skipped: Vec::new(),
-            is_local_pending: true,
-            stands_for: None,
-            has_replied: false,
-            is_ordered: put.write.coordinator() == Coordinator::FirstOwner,
-            has_met_damage: false,
-            deadline,
-            // Nobody knows what the earlier attempt of a retry had read.
-            has_found_all: !self.shared.is_sloppy()
-                || !put.write.replaces_what_it_finds()
-                || (is_read_strict && !was_applied),
-            reply: reply.unwrap_or_else(|| reply_to(&self.shared, &put, state, was_applied)),
-            applied: applied.unwrap_or_default(),
-            gate: None,
-            state: encoded,
-            key: put.key.clone(),
-        };
-        self.send_copies(store, op, state, role, release_of(&put, state, was_applied))
+        let (put, was_applied) = (&start.put, applied.is_some());
+        let reply = start.reply.take().unwrap_or_else(|| reply_to(&self.shared, put, state, was_applied));
+        let is_fresh = (!was_applied || put.write.is_repair()) && start.role == Role::Primary;
+        let copy = if is_fresh { Sent::of(&self.shared, &put.key, state, encoded) } else { Sent::whole(encoded) };
+        let (release, role) = (release_of(put, state, was_applied), start.role);
+        self.send_copies(store, PutOp::new(&self.shared, start, reply, copy, applied), state, role, release)
     }
 
-    /// Gives the put its number, and asks the nodes of its row.
+    /// The same for a key that lies in pages at this owner.
+    pub(super) fn replicate_large(
+        &mut self,
+        store: &mut dyn Store,
+        start: PutStart,
+        (copy, reply): (Sent, Reply),
+        release: Release,
+    ) -> Result<(), StoreError> {
+        let op = PutOp::new(&self.shared, start, reply, copy, None);
+        self.send_copies(store, op, &State::default(), Role::Primary, release)
+    }
+
+    /// Gives the put its number, and asks the nodes of its row. Only a fallback needs `state`, for its own hint.
     fn send_copies(
         &mut self,
         store: &mut dyn Store,
@@ -181,7 +216,10 @@ impl Node {
             if !planted(Bug::AnswersOfTwoRowsAdded) {
                 op.quorum = op.quorum.anew(self.shared.moving(op.partition));
             }
-            let state = State::decode(op.state.clone()).unwrap_or_default();
+            let state = if op.copy.is_patch() { State::default() } else { op.copy.state() };
+            if op.copy.is_patch() && op.whole.is_none() && !self.shared.is_owner(&op.key) {
+                op.whole = op.copy.whole_copy(&mut self.shared);
+            }
             let stands_in =
                 op.stands_for.take().is_some() && self.shared.fallbacks(op.partition).contains(&self.shared.me());
             (op.waiting, op.gate, op.is_local_pending) =
@@ -232,7 +270,9 @@ impl Node {
         target: Incarnation,
         release: Release,
     ) -> Result<(), StoreError> {
+        let is_skipped = op.copy.is_patch() && !op.gives_whole_hint(&mut self.shared);
         while self.shared.now() < op.deadline
+            && !is_skipped
             && let Some(node) = op.fallbacks.pop_front()
         {
             if self.shared.peers.is_reachable(node) {
@@ -243,8 +283,9 @@ impl Node {
         if target == self.shared.me() {
             return Ok(());
         }
-        let state = State::decode(op.state.clone()).unwrap_or_default();
-        if self.keep_hint(store, target, &op.key, &state)?.is_err() {
+        if op.copy.is_patch() {
+            self.antientropy.mark_dirty(op.partition);
+        } else if self.keep_hint(store, target, &op.key, &op.copy.state())?.is_err() {
             self.shared.outbox.observe(Event::HintDropped(target));
             self.antientropy.mark_dirty(op.partition);
         }
@@ -312,7 +353,7 @@ impl Node {
 
     pub(crate) fn on_put_ack(&mut self, from: Incarnation, id: u64, hash: u64) {
         let Some(op) = self.puts.get_mut(&id) else { return };
-        if op.hash != hash {
+        if op.hash != hash && op.whole.as_ref().is_none_or(|whole| whole.hash != hash) {
             return;
         }
         let asked = op.waiting.remove(from);
@@ -394,10 +435,12 @@ impl Node {
 }
 
 fn copy_of(shared: &Shared, op: &PutOp, id: u64, hint_for: Option<Incarnation>) -> Message {
+    // Only an owner can be asked for a full patch.
+    let whole = op.whole.as_ref().filter(|_| hint_for.is_some() || !shared.is_owner(&op.key));
     Message::Replicate(Replicate {
         op: id,
         key: op.key.clone(),
-        state: op.state.clone(),
+        state: whole.map_or(&op.copy.bytes, |whole| &whole.bytes).clone(),
         hint_for,
         remaining_ms: shared.remaining(op.deadline),
         purpose: op.purpose,
@@ -411,7 +454,7 @@ fn release_of(put: &Put, state: &State, was_applied: bool) -> Release {
 }
 
 /// What the client of `put` is told of `state`.
-fn reply_to(shared: &Shared, put: &Put, state: &State, was_applied: bool) -> Reply {
+pub(super) fn reply_to(shared: &Shared, put: &Put, state: &State, was_applied: bool) -> Reply {
     if let Some(reply) = kinds::reply_to_put(shared, put, state, was_applied) {
         return reply;
     }

@@ -21,9 +21,9 @@ pub(crate) struct Reads {
 }
 
 impl Reads {
-    /// A read begins, while this node holds `local`.
-    pub(crate) fn begin(&mut self, now: Time, local: &State) {
-        self.known.join(&local.context());
+    /// A read begins, while this node has seen `local`.
+    pub(crate) fn begin(&mut self, now: Time, local: &Context) {
+        self.known.join(local);
         self.began = now;
     }
 

@@ -71,6 +71,7 @@ pub(super) fn save(
     let copy = match change {
         Some(Change::Value { cover, payload }) => Some(save_value(replica, start, local, seen, &cover, payload)?),
         Some(Change::Items { state, actor, events }) => Some(save_items(replica, start, &local, state, actor, events)),
+        None if put.write.only_reads() => None,
         None if local.record.state.is_empty() || (planted(Bug::UnchangedIsNotReplicated) && !put.write.is_repair()) => {
             None
         }

@@ -68,6 +68,7 @@ impl Lead {
             Phase::Reading { known_hash, .. } => {
                 let request = op.task.what.request();
                 Message::Fetch(Fetch {
+                    wanted: Default::default(),
                     op: id,
                     key,
                     known_hash: *known_hash,

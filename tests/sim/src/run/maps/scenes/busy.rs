@@ -110,7 +110,14 @@ pub fn a_cut_interrupts_a_pause(stage: &mut Stage) {
 pub fn a_map_is_always_being_read(stage: &mut Stage) {
     let first_bytes = grow_by_rollouts(stage);
     (0..3).for_each(|node| stage.world.lag(node, 60, |message| matches!(message, Message::FetchReply(_))));
-    let get = Get { key: stage.map.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 3_000 };
+    let get = Get {
+        key: stage.map.clone(),
+        mode: ReadMode::Eventual,
+        max_age_ms: 0,
+        r: 3,
+        timeout_ms: 3_000,
+        wanted: Default::default(),
+    };
     let until = stage.world.now.plus(3 * REAP_AFTER_MS);
     while stage.world.now < until {
         (0..3).for_each(|node| stage.post_get(node, get.clone()));

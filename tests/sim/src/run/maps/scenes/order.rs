@@ -42,7 +42,14 @@ pub fn a_first_attempt_reaches_the_next_leader(stage: &mut Stage) {
 /// The leader's answers reach it all the time, so only what they say tells it that it is behind.
 pub fn a_follower_misses_a_write_but_hears_its_leader(stage: &mut Stage) {
     let put = stage.put();
-    let get = Get { key: put.key.clone(), mode: ReadMode::Eventual, max_age_ms: 400, r: 0, timeout_ms: 0 };
+    let get = Get {
+        key: put.key.clone(),
+        mode: ReadMode::Eventual,
+        max_age_ms: 400,
+        r: 0,
+        timeout_ms: 0,
+        wanted: Default::default(),
+    };
     stage.world.lead(0);
     stage.wait(1_500);
     let is_fresh = matches!(stage.get(2, get.clone()), Some(Ok(_)));

@@ -39,6 +39,6 @@ pub(super) fn a_watch_arrives_during_a_slow_read(stage: &mut Stage) {
 }
 
 fn watch(stage: &mut Stage, node: usize, mode: ReadMode, since: Bytes) {
-    let get = Get { key: stage.map.clone(), mode, max_age_ms: 0, r: 0, timeout_ms: 0 };
+    let get = Get { key: stage.map.clone(), mode, max_age_ms: 0, r: 0, timeout_ms: 0, wanted: Default::default() };
     stage.world.watch(node, Watch { get, since, wait_ms: 60_000 });
 }
