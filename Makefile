@@ -57,13 +57,13 @@ test-dashboard: ## the dashboard in a browser, on real nodes; installs its tools
 pictures: ## photographs the dashboard in light and dark, in target/pictures; ONLY='healthy cut hints growing leader fifty silent regions apart' chooses
 	@tests/dashboard/run --pictures $(ONLY)
 
-sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied, MODE=maps those with maps, MODE=redis those with Redis keys, MODE=regions several that share a bucket, MODE=sickness one with a node that stays sick, MODE=room those that evict or reclaim; DAMAGE=1 adds damaged records, WATCHES=1 clients that watch; SCENE=NAME plays a script
+sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied, MODE=maps those with maps, MODE=redis those with Redis keys, MODE=regions several that share a bucket, MODE=sickness one with a node that stays sick, MODE=room those that evict or reclaim; DAMAGE=1 adds damaged records, WATCHES=1 clients that watch, LARGE=1 large keys; SCENE=NAME plays a script
 	cargo run --locked --profile sim -p driftkv-sim --bin sim
 
 planted: ## plants bugs one by one and shows what catches each
 	cargo run --locked -p driftkv-sim --features planted --bin planted
 
-bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=leader, http, clients, maps, closed, watch, regions, move or reap measures one thing
+bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=leader, http, clients, maps, large, closed, watch, regions, move or reap measures one thing
 	cargo build --release --locked -p driftkv-node -p driftkv-bench --bin driftkv-node --bin bench
 	@"$${CARGO_TARGET_DIR:-target}/release/bench"
 
@@ -87,6 +87,7 @@ test-long-seeds:
 	for mode in leaderless leader members reaping maps; do SEEDS=4000 WATCHES=1 MODE=$$mode cargo run --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	SEEDS=10000 MODE=sickness cargo run --locked --profile sim -p driftkv-sim --bin sim
 	SEEDS=20000 MODE=room cargo run --locked --profile sim -p driftkv-sim --bin sim
+	for mode in maps redis regions room; do SEEDS=12500 LARGE=1 DAMAGE=1 MODE=$$mode cargo run --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	for mode in maps redis regions; do SEEDS=100000 MODE=$$mode cargo run --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 
 # The tiers always try the same cases, so this is where new ones are drawn.

@@ -7,6 +7,7 @@
 //! - `secured`: what TLS and a token cost.
 //! - `http`: what a get over HTTP costs.
 //! - `maps`: what counters and maps cost.
+//! - `large`: what one member of a large key costs, and what the work on all of it does to other keys.
 //! - `watch`: how soon watchers learn of a put, and what idle ones cost.
 //! - `regions`: what sharing with another region costs, and how soon writes arrive.
 //! - `clients`: each client beside its bare stub.
@@ -22,6 +23,7 @@ pub mod clients;
 pub mod disk;
 pub mod echo;
 pub mod http;
+pub mod large;
 pub mod leader;
 pub mod maps;
 pub mod moving;

@@ -7,6 +7,7 @@
 //! `ONLY=clients` measures only the clients, each beside its bare stub.
 //! `ONLY=closed` measures only what TLS and a token cost, and `ONLY=maps` only counters and maps.
 //! `ONLY=http` measures only what a get over HTTP costs, and `ONLY=leader` only what a leader costs.
+//! `ONLY=large` measures keys of 100, 10,000 and 100,000 members.
 //! `ONLY=watch` measures watches instead. `ONLY=regions` measures two regions, with cuts of `BENCH_CUT_SECONDS` (600).
 use std::env;
 use std::fs;
@@ -17,6 +18,7 @@ use driftkv_bench::bench::clients::rates;
 use driftkv_bench::bench::disk::syncs_per_second;
 use driftkv_bench::bench::echo::{ECHO_ARGUMENT, calibrate, serve};
 use driftkv_bench::bench::http::http_costs;
+use driftkv_bench::bench::large;
 use driftkv_bench::bench::leader::leader_costs;
 use driftkv_bench::bench::maps::map_costs;
 use driftkv_bench::bench::moving::moved;
@@ -152,6 +154,10 @@ async fn main() -> Result<(), Failure> {
     }
     if env::var("ONLY").is_ok_and(|part| part == "watch") {
         println!("{}", watch_costs(keys, VALUE_BYTES, Duration::from_secs(seconds)).await);
+        return Ok(());
+    }
+    if env::var("ONLY").is_ok_and(|part| part == "large") {
+        large::print_figures(Duration::from_secs(seconds)).await;
         return Ok(());
     }
     let full_keys = number("BENCH_FULL_KEYS", 1_000_000)?;
