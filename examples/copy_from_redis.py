@@ -1,14 +1,17 @@
 """Copies the strings, hashes, sets, lists and sorted sets of one Redis database to driftkv.
 
-It keeps their expiries, and only reads the source. Each key is read and replaced in one
-transaction, so a repetition does no harm. It exits with 1 if it has skipped keys, and with 2 if it
-has failed. It needs redis-py.
+It keeps their expiries, and only reads the source. Each key is replaced, so a repetition does no
+harm. That takes one transaction, unless the key has more than 2 MiB. It exits with 1 if it has
+skipped keys, and with 2 if it has failed. It needs redis-py.
 """
 
 import argparse
 import os
+import re
 import sys
+import time
 from collections import Counter
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from itertools import islice
@@ -18,17 +21,31 @@ from redis import Redis, RedisError, ResponseError
 
 THREADS = 16
 BATCH_SIZE = 1000
+PART_BYTES = 2 << 20
+# A request takes about so much for each word, besides its bytes.
+WORD_BYTES = 48
+
+Member = tuple[bytes, ...]
+"""The words that add one member, or the value of a string."""
 
 
 @dataclass
-class SortedSet:
-    scores: dict[bytes, float]
+class Content:
+    command: str
+    members: list[Member]
 
-    def __len__(self) -> int:
-        return len(self.scores)
-
-
-Content = bytes | dict[bytes, bytes] | set[bytes] | list[bytes] | SortedSet
+    def parts(self) -> Iterator[list[bytes]]:
+        """The words of each request."""
+        words: list[bytes] = []
+        size = 0
+        for member in self.members:
+            more = sum(WORD_BYTES + len(word) for word in member)
+            if words and size + more > PART_BYTES:
+                yield words
+                words, size = [], 0
+            words += member
+            size += more
+        yield words
 
 
 class Skipped(Exception):
@@ -61,7 +78,7 @@ class Copier:
         block = self.source.pipeline()
         match kind:
             case b"none":
-                return b"", -2
+                return Content("SET", []), -2
             case b"string":
                 block.get(key)
             case b"hash":
@@ -75,17 +92,25 @@ class Copier:
             case _:
                 raise Skipped(f"driftkv has no {os.fsdecode(kind)}")
         block.pttl(key)
-        content, ttl_ms = block.execute()
-        return SortedSet(dict(content)) if kind == b"zset" else content, ttl_ms
+        found, ttl_ms = block.execute()
+        match kind:
+            case b"string":
+                return Content("SET", [(found,)]), ttl_ms
+            case b"hash":
+                return Content("HSET", list(found.items())), ttl_ms
+            case b"zset":
+                return Content("ZADD", [(b"%r" % score, name) for name, score in found]), ttl_ms
+        return Content("SADD" if kind == b"set" else "RPUSH", [(it,) for it in found]), ttl_ms
 
     def check(self, key: bytes, content: Content) -> None:
+        members = content.members
         if not 1 <= len(key) <= self.key_bytes_max:
             raise Skipped(f"a key must have 1 to {self.key_bytes_max} bytes (--key-bytes-max)")
-        if not isinstance(content, bytes) and len(content) > self.names_max:
+        if len(members) > self.names_max:
             raise Skipped(f"it has more than {self.names_max} fields or members (--names-max)")
-        if size_of(content) > self.value_bytes_max:
-            raise Skipped(f"it holds more than {self.value_bytes_max} bytes (--value-bytes-max)")
-        if isinstance(content, dict) and self.has_expiring_fields(key, list(content)):
+        if any(len(word) > self.value_bytes_max for member in members for word in member):
+            raise Skipped(f"a value has more than {self.value_bytes_max} bytes (--value-bytes-max)")
+        if content.command == "HSET" and self.has_expiring_fields(key, [it[0] for it in members]):
             raise Skipped("driftkv has no fields that expire by themselves")
 
     def has_expiring_fields(self, key: bytes, fields: list[bytes]) -> bool:
@@ -98,35 +123,24 @@ class Copier:
             raise
 
     def write(self, key: bytes, content: Content, ttl_ms: int) -> None:
-        block = self.target.pipeline()
-        block.delete(key)
-        if isinstance(content, bytes):
-            block.set(key, content)
-        elif isinstance(content, dict):
-            block.hset(key, items=[word for pair in content.items() for word in pair])
-        elif isinstance(content, set):
-            block.sadd(key, *content)
-        elif isinstance(content, list):
-            block.rpush(key, *content)
-        else:
-            block.zadd(key, content.scores)
-        if ttl_ms >= 0:
-            block.pexpire(key, ttl_ms)
-        try:
-            block.execute()
-        except ResponseError as error:
-            # driftkv also counts what it stores beside each member, such as a score or a position.
-            if "limits.valueBytesMax" in str(error):
-                raise Skipped("it holds more than the cluster allows (valueBytesMax)") from error
-            raise
-
-
-def size_of(content: Content) -> int:
-    if isinstance(content, SortedSet):
-        return sum(map(len, content.scores))
-    if isinstance(content, dict):
-        return sum(len(field) + len(value) for field, value in content.items())
-    return len(content) if isinstance(content, bytes) else sum(map(len, content))
+        began = time.monotonic()
+        for number, words in enumerate(content.parts()):
+            block = self.target.pipeline()
+            if number == 0:
+                block.delete(key)
+            block.execute_command(content.command, key, *words)  # type: ignore[no-untyped-call]
+            # If the key has expired meanwhile, this deletes what the part has made of it.
+            if ttl_ms >= 0:
+                block.pexpire(key, ttl_ms - int(1000 * (time.monotonic() - began)))
+            try:
+                block.execute()
+            except ResponseError as error:
+                # driftkv also counts what it stores beside each member, and a leader allows less.
+                if not (limit := re.search(r"limits\.(\w+)", str(error))):
+                    raise
+                if number > 0:
+                    self.target.delete(key)
+                raise Skipped(f"it holds more than the cluster allows ({limit[1]})") from error
 
 
 def copy_all(copier: Copier) -> Counter[str]:
@@ -142,7 +156,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("source", help="such as redis://old:6379/0")
     parser.add_argument("target", help="such as rediss://USER:TOKEN@demo/0?ssl_ca_certs=ca.crt")
-    for flag, default in [("key-bytes", 1024), ("value-bytes", 1 << 20), ("names", 1000)]:
+    for flag, default in [("key-bytes", 1024), ("value-bytes", 1 << 20), ("names", 250_000)]:
         about = f"this limit of the cluster (default: {default})"
         parser.add_argument(f"--{flag}-max", type=int, default=default, metavar="N", help=about)
     given = parser.parse_args()

@@ -50,6 +50,7 @@ spec:
     keyBytesMax: 1024       # the longest key, and the longest name of a bucket
     valueBytesMax: 1048576  # the longest value (1 MiB)
     siblingsMax: 100        # concurrent values of one key; times valueBytesMax at most 1 GiB
-    # namesMax: 1000        # names in one map, at most 10000
+    # namesMax: 250000      # names in one map, or members of a Redis key
+    # stateBytesMax: 50331648   # the size of one map or Redis key (48 MiB)
     hintBytesMax: 268435456 # how much a node keeps for each node that is away (256 MiB)
     # diskBytesReserved: 1073741824   # puts need this much free space; by default it suits the volume

@@ -74,13 +74,37 @@ class Maker:
         steps = [(index, self.greeting()) for index in (0, 1)]
         if fills := [self.keyed(grammar.FILLS[self.types[it]], it) for it in self.some_keys()]:
             steps.append((0, tuple(fills)))
-        for _ in range(self.random.randint(6, 16)):
+        count = self.random.randint(6, 16)
+        moments = sorted(self.random.sample(range(count), 2))
+        crossings = dict(zip(moments, self.crossings(), strict=False))
+        for at in range(count):
+            steps += [(at % 2, (crossings[at],))] if at in crossings else []
             steps += self.steps()
         if needs_whole_server(self.seed):
             steps += self.flushes()
         if self.chance(0.05):
             steps.append((1, (command("QUIT"),)))
         return Sequence(self.seed, tuple(steps))
+
+    def crossings(self) -> list[Command]:
+        """Lets some keys grow beyond the size at which they lie in pages, and some shrink again."""
+        key, names = self.favourite, [b"%900d" % number for number in range(40)]
+        scores = [0 if self.has_equal_scores else number / 8 for number in range(40)]
+        match self.types[key] if self.chance(0.4) else "":
+            case "hash":
+                grown = command("HSET", key, *(word for name in names for word in (name, 1)))
+                shrunk = command("HDEL", key, *names)
+            case "set":
+                grown, shrunk = command("SADD", key, *names), command("SREM", key, *names)
+            case "list":
+                grown, shrunk = command("RPUSH", key, *names), command("LTRIM", key, 0, 3)
+            case "zset":
+                scored = zip(map(str, scores), names, strict=True)
+                grown = command("ZADD", key, *(word for pair in scored for word in pair))
+                shrunk = command("ZREM", key, *names)
+            case _:
+                return []
+        return [grown, shrunk][: self.random.randint(1, 2)]
 
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
@@ -171,14 +195,14 @@ class Maker:
             command("EVAL", "return redis.call('GET', ARGV[1])", 1, one, other),
             command("EVAL", "return redis.call('DBSIZE')", 1, one),
             command("EVAL", "return cmsgpack.pack(1)", 1, one),
-            command("SADD", one, *range(1001)),
-            command("RPUSH", one, *range(1001)),
-            command("ZADD", one, *(word for name in range(1001) for word in (0, name))),
             command("LMOVE", one, other, "LEFT", "RIGHT"),
             command("RPOPLPUSH", one, other),
             command("SET", one, bytes(2**20 + 1)),
             command("WATCH", one, other),
         ]
+        if self.has_leader:
+            choices += [command("SADD", one, *range(1001)), command("RPUSH", one, *range(1001))]
+            choices += [command("ZADD", one, *(word for it in range(1001) for word in (0, it)))]
         return self.random.choice(choices)
 
     def block(self, only_key: bytes | None) -> tuple[Command, ...]:

@@ -28,7 +28,8 @@ from visits import THREADS, serving, visit
 
 HERE = Path(__file__).parent
 JOBS = int(os.environ.get("REDIS_JOBS", "10000"))
-BACKLOG = int(os.environ.get("REDIS_BACKLOG", "300"))
+BACKLOG = int(os.environ.get("REDIS_BACKLOG", "3000"))
+CACHED_KEYS = 100_000
 BATCH_SIZE = 20
 # With this in its URL, redis-py also repeats a command once if a node has closed the connection.
 RETRY = "?retry_on_timeout=true"
@@ -82,7 +83,7 @@ def test_sidekiq_runs_each_job_exactly_once(service: Service, tmp_path: Path) ->
         assert redis.get("stat:processed") == b"%d" % sent
 
 
-@pytest.mark.parametrize("software", ["Gitea's queues"])
+@pytest.mark.parametrize("software", ["Gitea's queues and cache"])
 def test_gitea_indexes_each_issue_and_calls_its_webhook_once(
     service: Service, tmp_path: Path
 ) -> None:
@@ -101,10 +102,16 @@ def test_gitea_indexes_each_issue_and_calls_its_webhook_once(
     def open_issues() -> None:
         """Waits for the queues now and then, so that their backlog stays short."""
         open_issue()
+        assert visit(site.port, "/ada/notes").status == 200
         if len(titles) > 50:
             await_index(titles[-50])
             eventually("the webhook keeps up", lambda: len(events) > len(titles) - 50)
 
+    # Gitea lists each cached key in this hash, and takes none out when it expires.
+    with Redis.from_url(service.url) as redis:
+        for first in range(0, CACHED_KEYS, 1000):
+            names = [f"last_commit:{number:064x}" for number in range(first, first + 1000)]
+            redis.hset("MacaronCache", mapping=dict.fromkeys(names, 0))
     with webhook() as (url, events), gitea(service.url, tmp_path / "gitea.log") as site:
         site.call("user/repos", {"name": "notes", "auto_init": True})
         hook = {"type": "gitea", "active": True, "events": ["issues"]}
@@ -114,6 +121,8 @@ def test_gitea_indexes_each_issue_and_calls_its_webhook_once(
             await_index(title)
         eventually("the webhook has all events", lambda: len(events) >= len(titles))
     assert sorted(event["issue"]["title"] for event in events) == titles
+    with Redis.from_url(service.url) as redis:
+        assert redis.hlen("MacaronCache") > CACHED_KEYS
     print(f"Gitea indexed {len(titles)} issues.")
 
 

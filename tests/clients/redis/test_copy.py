@@ -44,11 +44,11 @@ def fill(source: Redis) -> None:
     source.set("largest", b"x" * 2**20)
     source.hset("ada", mapping={"city": "London", "": BINARY})
     source.expire("ada", 7000)
-    source.sadd("fullest", *range(1000))
+    source.sadd("fullest", *range(50_000))
     source.xadd("events", {"user": "ada"})
     source.set("k" * 1025, 1)
     source.set("too large", b"x" * (2**20 + 1))
-    source.sadd("too full", *range(1001))
+    source.sadd("too full", *range(250_001))
     source.hset("fleeting", "code", "1")
     source.hexpire("fleeting", 5000, "code")
 
@@ -75,7 +75,7 @@ def test_a_copy_keeps_expiries_names_what_it_skips_and_can_be_repeated(
         assert set(target.scan_iter()) == set(source.scan_iter())
     assert target.mget(BINARY, "page:8", "largest") == [BINARY, b"8", b"x" * 2**20]
     assert target.hgetall("ada") == {b"": BINARY}
-    assert (target.smembers("page:7"), target.scard("fullest")) == ({b"new"}, 1000)
+    assert (target.smembers("page:7"), target.scard("fullest")) == ({b"new"}, 50_000)
     assert 4000 < target.ttl(BINARY) <= 5000 < target.ttl("ada") <= 7000
     assert target.ttl("fullest") == -1
 
@@ -87,7 +87,7 @@ def test_lists_and_sorted_sets_keep_their_order_and_their_exact_scores(tmp_path:
         source, target = map(Redis.from_url, urls)
         source.rpush("jobs", "b", "a", "b", "", BINARY)
         source.zadd("ranks", {b"at %r" % it: it for it in scores} | {BINARY: 0.1, b"": 0.1})
-        source.rpush("longest", *range(1000))
+        source.rpush("longest", *(b"%2000d" % at for at in range(2000)))
         source.zadd("fullest", {str(at): at / 7 for at in range(1000)})
         source.expire("jobs", 5000)
         source.expire("ranks", 7000)
@@ -115,11 +115,11 @@ def test_a_list_or_a_sorted_set_that_has_outgrown_a_limit_keeps_its_last_copy(
         before = ordered(target)
         source.rpush("long list", *range(1000))
         source.zadd("long ranks", {str(at): at for at in range(1000)})
-        source.rpush("heavy list", b"x" * 2**20)
-        source.zadd("heavy ranks", {b"x" * 2**20: 1})
+        source.rpush("heavy list", b"x" * (2**20 + 1))
+        source.zadd("heavy ranks", {b"x" * (2**20 + 1): 1})
         # With the flag, only the cluster knows that a key is too heavy.
         for flags in [], [f"--value-bytes-max={2**21}"]:
-            done = copy(*urls, *flags)
+            done = copy(*urls, "--names-max=1000", *flags)
             assert (done.returncode, done.stderr) == (1, "")
             assert done.stdout.endswith("copied 0 keys, skipped 4\n")
             assert ordered(target) == before

@@ -22,6 +22,7 @@ FIRST = int(os.environ.get("REDIS_SEED", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("REDIS_SEQUENCES", COUNT_DEFAULT)))
 # Valkey then scans each key in one page, as we do.
 OPTIONS = ["--hash-max-listpack-value", "1000", "--set-max-listpack-value", "1000"]
+OPTIONS += ["--zset-max-listpack-value", "1000"]
 OPTIONS += ["--databases", str(len(DATABASES)), "--extended-redis-compatibility", "yes"]
 # It ends the wait of a pop only at one of its ticks.
 OPTIONS += ["--hz", "100"]
