@@ -164,7 +164,8 @@ class Trial:
             # This waits for the clock itself, which both servers share with us.
             time.sleep(0.003)
             # Valkey's DBSIZE counts an expired key until something has looked at it.
-            valkey.call("EXISTS", commands[-1][1])
+            for server in valkey, ours:
+                server.call("EXISTS", commands[-1][1])
 
     def judge(self, valkey: Connection, words: Command, expected: Reply, got: Reply) -> None:
         is_same = self.is_same(valkey, relayed(words), expected, got)

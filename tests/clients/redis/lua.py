@@ -26,7 +26,8 @@ SCRIPTS = [
     # A script that fails keeps what it has written.
     "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('INCR', KEYS[1])",
     "redis.call('SADD', KEYS[1], ARGV[1]) error('no')",
-    "redis.call('RPUSH', KEYS[1], ARGV[1]) return redis.call('LSET', KEYS[1], ARGV[2], 'set')",
+    # Valkey's LSET cuts a huge index short, so the index is not the argument itself.
+    "redis.call('RPUSH', KEYS[1], ARGV[1]) return redis.call('LSET', KEYS[1], #ARGV[2] - 2, 'set')",
     "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('DEL', KEYS[1])",
     "return redis.pcall('HINCRBY', KEYS[1], 'n', ARGV[2])",
     "local reply = redis.pcall('GET', KEYS[1]) return {type(reply), reply}",

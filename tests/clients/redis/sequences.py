@@ -89,7 +89,7 @@ class Maker:
     def crossings(self) -> list[Command]:
         """Lets some keys grow beyond the size at which they lie in pages, and some shrink again."""
         key, names = self.favourite, [b"%900d" % number for number in range(40)]
-        scores = [0 if self.has_equal_scores else number / 8 for number in range(40)]
+        scores = [0 if self.has_equal_scores else number % 2 for number in range(40)]
         match self.types[key] if self.chance(0.4) else "":
             case "hash":
                 grown = command("HSET", key, *(word for name in names for word in (name, 1)))
