@@ -10,6 +10,7 @@ use driftkv_core::causality::{Patch, State};
 use driftkv_core::effect::{Event, Input, RegionEffect, RegionInput};
 use driftkv_core::map::Slice;
 use driftkv_core::message::{Envelope, Message, RegionCall, RegionRequest};
+use driftkv_core::record::Record;
 
 use crate::facts::state_of;
 use crate::trace;
@@ -26,11 +27,16 @@ pub struct Patches {
 impl Patches {
     /// A node has committed these writes.
     pub fn wrote(&mut self, writes: &[Write]) -> Option<String> {
-        let mut states = writes.iter().filter_map(|write| state_of(write.space, &write.key, write.new.as_ref()));
-        states.find_map(|(_, state)| {
-            let known = self.states.entry(state.hash()).or_insert_with(|| state.clone());
-            (*known != state).then(|| format!("{} has the hash of {}", trace::state(&state), trace::state(known)))
-        })
+        let mut broken = None;
+        for write in writes {
+            let Some((_, state)) = state_of(write.space, &write.key, write.new.as_ref()) else { continue };
+            let hash = write.new.as_deref().map_or(0, Record::hash_of);
+            let known = self.states.entry(hash).or_insert_with(|| state.clone());
+            if *known != state || state.hash() != hash {
+                broken = Some(format!("{} is stored under the hash of another state", trace::state(&state)));
+            }
+        }
+        broken
     }
 
     /// A node reports an event.

@@ -40,6 +40,8 @@ pub enum Set {
     Four,
     /// Three nodes whose maps have at most two names.
     Limited,
+    /// Three nodes whose keys become large with their second name.
+    Large,
     /// Three nodes that reap only what is worth it, as real ones do.
     Usual,
     /// Three nodes with a leader.
@@ -87,6 +89,7 @@ impl Stage {
             _ if serves_redis => Key::redis(BUCKET.as_bytes(), "k0"),
             _ => Key::map(BUCKET, "k0"),
         };
+        let options = Options { has_large_keys: options.has_large_keys || set == Set::Large, ..options };
         let (world, (writer, shared)) = (begin(seed, shape, options), Default::default());
         let mut stage = Stage { world, map, plain, shared, shape, writer, token: 0 };
         if let Set::Regions(sizes) | Set::Room(sizes) = set {
@@ -108,7 +111,7 @@ impl Stage {
             Set::Limited => config.limits = config.limits.with_names_max(Some(2)),
             Set::Led => (config.mode, config.sloppy) = (Mode::Leader, false),
             Set::PlainFive => (config.sloppy, config.limits.hint_bytes_max) = (false, 1),
-            Set::Three | Set::Four | Set::Usual | Set::PlainFour | Set::Regions(_) | Set::Room(_) => {}
+            Set::Three | Set::Large | Set::Four | Set::Usual | Set::PlainFour | Set::Regions(_) | Set::Room(_) => {}
         }
         let maps = MapTuning {
             reap_after_ms: REAP_AFTER_MS,

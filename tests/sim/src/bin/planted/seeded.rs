@@ -146,7 +146,6 @@ pub const MAPS: &[(Bug, Invariant)] = &[
 /// The same for the bugs of Redis keys.
 pub const REDIS: &[(Bug, Invariant)] = &[
     (Bug::OneGenerationForEver, Invariant::ExpiriesAreKept),
-    (Bug::PositionAlone, Invariant::ChangesStay),
     (Bug::LongestTtlWins, Invariant::ExpiriesAreKept),
     (Bug::ExpireWritesFields, Invariant::RemovedForGood),
     (Bug::RedisTimeOnlyFromClock, Invariant::LastWriteWins),
@@ -185,7 +184,6 @@ pub const LARGE: &[(Bug, Invariant, Mode)] = &[
     (Bug::KnownItemsAdded, Invariant::PatchesEqualMerges, Mode::Redis),
     (Bug::NoOtherMember, Invariant::ExpiriesAreKept, Mode::Redis),
     (Bug::DeleteOnSlice, Invariant::RemovedForGood, Mode::Redis),
-    (Bug::CleanAfterMerge, Invariant::RemovedForGood, Mode::Redis),
     (Bug::CleanAfterExpiry, Invariant::RepliesAreExact, Mode::Redis),
 ];
 

@@ -30,6 +30,7 @@ scenes! {
     a_loser_stays_hidden: Three,
     an_add_survives_a_remove: Three,
     the_newer_type_shows: Three,
+    a_write_of_a_large_key_covers_all_that_a_merge_has_hidden: Large,
     concurrent_pushes_all_stay: Three,
     both_sides_pop_one_element_and_lose_no_other: Three,
     the_newer_score_wins: Three,
@@ -160,6 +161,15 @@ fn a_loser_stays_hidden(stage: &mut Stage) {
 
 fn an_add_survives_a_remove(stage: &mut Stage) {
     split(stage, "SADD x", &[(RIGHT, "SADD x"), (LEFT, "SREM x")], (ChangesStay, "set x"));
+}
+
+fn a_write_of_a_large_key_covers_all_that_a_merge_has_hidden(stage: &mut Stage) {
+    // The first attempt changes the layout.
+    attempt(stage, LEFT, &transaction("HSET a one; HSET b two"), 1);
+    stage.wait(300);
+    let steps = [(LEFT, "HSET c three; HSET d four; HSET e five"), (RIGHT, "DEL; SADD x; SADD y")];
+    split(stage, "HSET a six; HSET b seven", &steps, (LastWriteWins, "set x y"));
+    split(stage, "", &[(LEFT, "SREM x"), (RIGHT, "SREM y")], (RemovedForGood, "none"));
 }
 
 fn concurrent_pushes_all_stay(stage: &mut Stage) {
