@@ -27,7 +27,7 @@ impl Node {
             Owner::Fetch => self.on_fetch_timer(store, op.number)?,
             Owner::Lead => self.lead.on_timer(&mut replica!(self, store), op.number)?,
             Owner::Forward => self.on_forward_timer(op.number),
-            Owner::CatchUp => self.catch_ups.give_up(&mut self.shared, op.number),
+            Owner::CatchUp => self.catch_ups.on_timer(&mut self.shared, op.number),
             Owner::List => self.listings.on_timer(store, &mut self.shared, op.number)?,
             // These look at the clock in the ticks of their protocols.
             Owner::Handoff

@@ -24,8 +24,10 @@ const KEYS_MAX: usize = 256;
 const WAITING_BYTES_MAX: usize = 32 << 20;
 /// About how much memory a waiting patch takes besides its bytes.
 const WAITING_BYTES: usize = 1 << 10;
-/// A question is given up after so many replica timeouts. Its answer may be as large as the key.
+/// A question is given up after so many replica timeouts. Its answer may be as large as the key, so that time doubles
+/// for a key whose last question was given up.
 const PATIENCE: u64 = 4;
+const DOUBLINGS_MAX: u32 = 6;
 
 /// The keys for which this node waits for a full patch.
 #[derive(Debug, Default)]
@@ -33,6 +35,8 @@ pub(crate) struct CatchUps {
     by_op: BTreeMap<u64, CatchUp>,
     by_key: BTreeMap<Key, u64>,
     waiting_bytes: usize,
+    /// How many questions in a row had no answer in time, for each key that had such.
+    late: BTreeMap<Key, u32>,
 }
 
 #[derive(Debug)]
@@ -109,7 +113,8 @@ impl CatchUps {
             return running.waiting.push(waiting);
         }
         let (op, key) = (shared.outbox.new_op(Owner::CatchUp), key.detached());
-        let deadline = shared.now().plus(PATIENCE * shared.settings.replica_timeout_ms);
+        let patience = PATIENCE << self.late.get(&key).copied().unwrap_or(0);
+        let deadline = shared.now().plus(patience * shared.settings.replica_timeout_ms);
         let question = Fetch {
             op: op.number,
             key: key.clone(),
@@ -151,6 +156,7 @@ impl CatchUps {
         let Some(CatchUp { question: Fetch { key, .. }, waiting }) = self.end(replica.shared, reply.op) else {
             return Ok(());
         };
+        self.late.remove(&key);
         let bytes = reply.state.filter(|bytes| !bytes.is_empty());
         let cause = waiting.first().map_or(Cause::Repair, |first| cause_of(&first.replicate));
         match bytes.map(|bytes| (Patch::decode(bytes.clone()), State::decode(bytes))) {
@@ -167,7 +173,25 @@ impl CatchUps {
         Ok(())
     }
 
-    /// The question of `op` was refused, or its time is over.
+    /// The question of `op` had no answer in time.
+    pub(crate) fn on_timer(&mut self, shared: &mut Shared, op: u64) {
+        if self.late.len() >= KEYS_MAX {
+            self.late.pop_first();
+        }
+        if let Some(CatchUp { question, .. }) = self.by_op.get(&op) {
+            let count = self.late.entry(question.key.clone()).or_default();
+            *count = DOUBLINGS_MAX.min(*count + 1);
+        }
+        self.give_up(shared, op);
+    }
+
+    /// Gives up the questions to `peer`, which is gone.
+    pub(crate) fn on_peer_lost(&mut self, shared: &mut Shared, peer: Incarnation) {
+        let asked = self.by_op.iter().filter(|(_, it)| it.waiting.first().is_some_and(|first| first.from == peer));
+        Vec::from_iter(asked.map(|(op, _)| *op)).into_iter().for_each(|op| self.give_up(shared, op));
+    }
+
+    /// The question of `op` will not be answered.
     pub(crate) fn give_up(&mut self, shared: &mut Shared, op: u64) {
         for Waiting { from, replicate, .. } in self.end(shared, op).into_iter().flat_map(|it| it.waiting) {
             refuse(shared, from, &replicate, Refusal::NotReady);

@@ -141,6 +141,7 @@ pub(crate) fn any_owner(
 impl Node {
     /// Lets the operations that wait for `peer` turn to other nodes. Forwards to it fail.
     pub(crate) fn on_peer_lost(&mut self, store: &mut dyn Store, peer: Incarnation) -> Result<(), StoreError> {
+        self.catch_ups.on_peer_lost(&mut self.shared, peer);
         let puts: Vec<u64> = self.puts.iter().filter(|(_, p)| p.waiting.waits_for(peer)).map(|(op, _)| *op).collect();
         for op in puts {
             self.replace_in_put(store, op, peer, true)?;

@@ -16,6 +16,7 @@ use crate::data::map::ProvisionalClock;
 use crate::data::record::Record;
 use crate::serve::admission::Basis;
 use crate::serve::kinds::{self, Attempt, Computed, Slices};
+use crate::serve::quorum::Quorum;
 use crate::serve::replica::{Cause, Replica, applied_here, take_paged};
 use crate::shared::Shared;
 use crate::shared::effect::{Event, Failure, Put, Reply};
@@ -94,10 +95,19 @@ pub(super) fn run(
     (seen, evidence): (&State, &Evidence),
 ) -> Result<Ran, StoreError> {
     let (key, request) = (&start.put.key, start.put.request);
+    // After a stall many puts are late at once, and none of them may take the whole state only to fail.
+    if replica.shared.now() >= start.deadline {
+        let failure = Quorum::new(start.put.w, replica.shared.is_sloppy()).failure(true, false);
+        let is_applied = evidence.was_applied || !evidence.puts.is_empty();
+        return Ok(answer(
+            replica.shared,
+            start,
+            Err(if is_applied { failure.with_unknown_outcome() } else { failure }),
+        ));
+    }
     let Ok(Some(mut paged)) = take_paged(replica.store, replica.shared, key)? else { return Ok(Ran::NeedsWhole) };
     let (vector, outline) = (paged.pages.context(), paged.pages.slice(BTreeSet::new()));
     let is_usual = replica.shared.is_owner(key)
-        && replica.shared.now() < start.deadline
         && vector.reaches(asked_with)
         && vector.reaches(&seen.context())
         && !evidence.was_applied
