@@ -222,7 +222,8 @@ class Maker:
 
     def script_arguments(self, key: bytes) -> Command:
         count = self.random.choice([b"x", b"-1", b"9", b"0"]) if self.chance(0.04) else b"1"
-        return (count, key, *self.fill(["<value>", "<int>", "<ms>", "<score>"]))
+        # A script may use the score as a bound, which Valkey reads only up to a NUL.
+        return (count, key, *self.fill(["<value>", "<int>", "<ms>"]), self.score().rstrip(b"\0"))
 
     def stored_script(self, index: int) -> list[Step]:
         script = self.random.choice(SCRIPTS)

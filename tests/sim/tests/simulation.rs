@@ -128,6 +128,16 @@ fn large_keys_keep_all_invariants_with_damage_and_watchers() {
     hold(30, &options, |all| all.patches.iter().all(|count| *count > 500));
 }
 
+/// In the first two, a slice arrives while the read waits for its own sync. In the last, a full patch has covered a
+/// write before its replica acknowledges it.
+#[test]
+fn late_slices_count_and_overtaken_patches_are_recorded() {
+    let options = Options { has_large_keys: true, has_damage: true, has_watches: true, ..mode(Mode::Maps) };
+    for seed in [4_338, 8_097, 7_700] {
+        check(seed, options).unwrap();
+    }
+}
+
 #[test]
 fn every_scene_ends_well() {
     let next = AtomicUsize::new(0);

@@ -92,6 +92,7 @@ pub enum Bug {
     OnlyNewGaps, // A full patch has only the gaps beyond the receiver's vector.
     VectorNotChecked, // A full patch is applied although the receiver no longer has the vector that it asked with.
     KnownItemsAdded, // A full patch adds items that the receiver knows already.
+    OvertakenPatchUnrecorded, // A replica keeps no dedup record of a write that a full patch had covered already.
     NoOtherMember, // A slice has only the names that its write touches.
     DeleteOnSlice, // A delete covers only a slice.
     CleanAfterMerge, // A write on a slice follows a merge that has hidden something.

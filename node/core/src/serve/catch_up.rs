@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::id::{Incarnation, Key, PartitionId};
+use crate::base::planted::{Bug, planted};
 use crate::base::store::StoreError;
 use crate::base::time::Time;
 use crate::data::causality::{Context, Patch, State, state_hash};
@@ -93,7 +94,11 @@ impl CatchUps {
                 false => self.wait(replica.shared, waiting, (hash, vector)),
             },
             _ if replicate.op == 0 => {}
-            Patched::Applied | Patched::Unfit(..) => {
+            patched @ (Patched::Applied | Patched::Unfit(..)) => {
+                // A full patch may have brought a state that had covered this write. Its retry must be recognised here.
+                if matches!(patched, Patched::Unfit(..)) && !planted(Bug::OvertakenPatchUnrecorded) {
+                    replica.covered.remember(replica.store, &replicate.key, patch.news.dots(), &State::default());
+                }
                 let ack = Message::ReplicateAck { op: replicate.op, state_hash: state_hash(&replicate.state) };
                 replica.shared.outbox.send(Release::AfterSync, *from, ack);
             }

@@ -88,6 +88,12 @@ impl Patch {
         Patch { hash, base: Base::Hash(hash), news, gaps: Gaps::new() }
     }
 
+    /// The same probe, which names one item of the write that it is for.
+    pub(crate) fn naming(mut self, dot: Dot, payload: Payload) -> Patch {
+        self.news.actors.entry(dot.actor).or_default().dots.push((dot.counter, payload));
+        self
+    }
+
     /// The full patch of `pages` for a replica that has `vector`. This takes linear time.
     pub(crate) fn full(pages: &Pages, vector: &Context) -> Patch {
         let mut patch = Patch::beyond(&pages.context(), pages.items(), vector);

@@ -120,12 +120,11 @@ impl FetchOp {
                 Some(patch.hash)
             }
             (Some(bytes), Reader::Client { wanted: Wanted::Names(_), .. }) if Slice::is_one(&bytes) => {
-                // A fold that has been found complete must stay so.
-                let is_wanted = matches!(self.phase, Phase::Asking) && !self.quorum.is_reached();
+                let is_wanted = matches!(self.phase, Phase::Asking);
                 Slice::decode(bytes).ok().map(|slice| if is_wanted { self.fold_slice(slice) } else { slice.hash })
             }
             (Some(bytes), _) => State::decode(bytes.clone()).ok().map(|state| {
-                if is_open && !(self.sliced.is_some() && self.quorum.is_reached()) {
+                if is_open {
                     self.fold.merge(&state);
                 }
                 self.evidence.puts.extend(self.request.iter().flat_map(|request| applied::shown_in(&state, *request)));

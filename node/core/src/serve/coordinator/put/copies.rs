@@ -133,7 +133,7 @@ impl Node {
         let (put, was_applied) = (&start.put, applied.is_some());
         let reply = start.reply.take().unwrap_or_else(|| reply_to(&self.shared, put, state, was_applied));
         let is_fresh = (!was_applied || put.write.is_repair()) && start.role == Role::Primary;
-        let copy = if is_fresh { Sent::of(&self.shared, &put.key, state, encoded) } else { Sent::whole(encoded) };
+        let copy = if is_fresh { Sent::of(&self.shared, put, state, encoded) } else { Sent::whole(encoded) };
         let (release, role) = (release_of(put, state, was_applied), start.role);
         self.send_copies(store, PutOp::new(&self.shared, start, reply, copy, applied), state, role, release)
     }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::PutStart;
-use crate::base::id::Key;
 use crate::base::store::StoreError;
 use crate::data::applied::Evidence;
 use crate::data::causality::{Actor, Context, Edited, Pages, Patch, State, state_hash};
@@ -56,12 +55,16 @@ impl Sent {
     }
 
     /// A probe if the encoded `state` is that of a record which lies in pages here, and otherwise all of it.
-    pub(super) fn of(shared: &Shared, key: &Key, state: &State, encoded: Bytes) -> Sent {
-        let paged = state.is_large().then(|| shared.paged.get(&key.storage_key())).flatten();
-        match paged.filter(|paged| paged.pages.hash() == state_hash(&encoded)) {
-            Some(paged) => Sent::probe(&paged.pages),
-            None => Sent::whole(encoded),
-        }
+    pub(super) fn of(shared: &Shared, put: &Put, state: &State, encoded: Bytes) -> Sent {
+        let paged = state.is_large().then(|| shared.paged.get(&put.key.storage_key())).flatten();
+        let Some(Paged { pages, .. }) = paged.filter(|paged| paged.pages.hash() == state_hash(&encoded)) else {
+            return Sent::whole(encoded);
+        };
+        let ids = [put.request, put.request.inverted()];
+        let own = state.dots().find(|(_, payload)| !put.write.is_repair() && ids.contains(&payload.request));
+        let probe = Patch::probe(pages.hash(), &pages.context());
+        let probe = own.into_iter().fold(probe, |probe, (dot, payload)| probe.naming(dot, payload.clone()));
+        Sent { bytes: probe.encode(), pages: Some(pages.clone()) }
     }
 
     pub(super) fn probe(pages: &Pages) -> Sent {
