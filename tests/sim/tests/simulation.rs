@@ -128,12 +128,11 @@ fn large_keys_keep_all_invariants_with_damage_and_watchers() {
     hold(30, &options, |all| all.patches.iter().all(|count| *count > 500));
 }
 
-/// In the first two, a slice arrives while the read waits for its own sync. In the last, a full patch has covered a
-/// write before its replica acknowledges it.
+/// In these seeds, a slice arrives while the read waits for its own sync.
 #[test]
-fn late_slices_count_and_overtaken_patches_are_recorded() {
+fn late_slices_count() {
     let options = Options { has_large_keys: true, has_damage: true, has_watches: true, ..mode(Mode::Maps) };
-    for seed in [4_338, 8_097, 7_700] {
+    for seed in [4_338, 8_097] {
         check(seed, options).unwrap();
     }
 }

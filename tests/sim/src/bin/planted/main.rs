@@ -37,11 +37,7 @@ impl Runs {
 
 fn all() -> impl Iterator<Item = (Bug, Invariant, Runs)> {
     let of = |mode| Options { mode, ..Options::default() };
-    let lists: [(&[(Bug, Invariant)], Options); 12] = [
-        (
-            seeded::LARGE_AND_BUSY,
-            Options { has_large_keys: true, has_damage: true, has_watches: true, ..of(Mode::Maps) },
-        ),
+    let lists: [(&[(Bug, Invariant)], Options); 11] = [
         (seeded::ROOM, of(Mode::Room)),
         (seeded::REAPING, of(Mode::Reaping)),
         (seeded::MOVING, of(Mode::Members)),

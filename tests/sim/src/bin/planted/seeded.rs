@@ -187,9 +187,6 @@ pub const LARGE: &[(Bug, Invariant, Mode)] = &[
     (Bug::CleanAfterExpiry, Invariant::RepliesAreExact, Mode::Redis),
 ];
 
-/// The same for one that needs damage and watchers too, in clusters with maps.
-pub const LARGE_AND_BUSY: &[(Bug, Invariant)] = &[(Bug::OvertakenPatchUnrecorded, Invariant::RetriesAreRecognised)];
-
 /// The same between regions.
 pub const REGIONS: &[(Bug, Invariant)] = &[
     (Bug::OnlyCoordinatorNotes, Invariant::RegionsConverge),
@@ -232,7 +229,6 @@ pub const SICKNESS: &[(Bug, Invariant)] = &[
 /// Seeds that catch the bugs which take long to find. A change of the protocols may spoil one. The search then
 /// goes on from seed 0, and prints the seed to put here.
 pub const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
-    (Bug::OvertakenPatchUnrecorded, Invariant::RetriesAreRecognised, 7_700),
     (Bug::ActorCountOutlivesEpoch, Invariant::ChangesStay, 43),
     (Bug::AnswersCountedTwice, Invariant::PromisesAreKept, 217),
     (Bug::AnswersCountedTwice, Invariant::VotesAreOnDisk, 307),

@@ -90,6 +90,7 @@ scenes! {
     only_retries_count_between_rollouts: Usual,
     a_watched_change_reaches_only_one_owner: Four,
     a_watch_arrives_during_a_slow_read: Four,
+    a_full_patch_overtakes_an_update: Large,
 }
 
 /// The first value would lose against the second. So it must also lose against the successor of that one.
@@ -303,6 +304,28 @@ fn a_reader_misses_the_end_of_a_baseline(stage: &mut Stage) {
     stage.change(1, Wish::Remove);
     stage.heal();
     miss_the_round(stage, 2, |stage| stage.has_combined(1));
+}
+
+/// A replica has missed a write, and the full patch for it has already replaced the field of the next update.
+fn a_full_patch_overtakes_an_update(stage: &mut Stage) {
+    // The first attempt changes the layout.
+    let fill = stage.update(&[(0, Wish::Put), (1, Wish::Put)]);
+    stage.send(0, &fill);
+    stage.wait(300);
+    let fill = stage.update(&[(0, Wish::Put), (1, Wish::Put)]);
+    stage.write(0, &fill);
+    for (replica, other) in [(0, 1), (1, 2), (2, 0)] {
+        stage.heal();
+        let [missed, overtaken, last] = [1, 0, 0].map(|name| stage.update(&[(name, Wish::Put)]));
+        stage.world.lose(replica, is_state);
+        stage.write(other, &missed);
+        stage.world.heal();
+        stage.post(other, &Put { w: 3, ..overtaken.clone() });
+        stage.write(other, &Put { w: 3, ..last });
+        cut_off(stage, replica);
+        let is_known = matches!(stage.retry(replica, &overtaken), Some(Ok(Reply::Map { was_applied: true, .. })));
+        stage.expect(Invariant::RetriesAreRecognised, is_known, "a replica knows an update that it has acknowledged");
+    }
 }
 
 /// Breaks all links of a node, and lets everybody notice.
