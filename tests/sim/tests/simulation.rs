@@ -133,7 +133,7 @@ fn large_keys_keep_all_invariants_with_damage_and_watchers() {
 fn late_slices_count() {
     let options = Options { has_large_keys: true, has_damage: true, has_watches: true, ..mode(Mode::Maps) };
     for seed in [4_338, 8_097] {
-        check(seed, options).unwrap();
+        check(seed, options).expect("the seed keeps all invariants");
     }
 }
 
