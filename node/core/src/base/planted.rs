@@ -372,6 +372,7 @@ pub enum Bug {
     ReclaimsByOneClock, // Expired values are covered by the clock of one owner.
     ReclaimsWithoutRead, // An owner covers what has expired in its own record.
     ReclaimsWithoutNeed, // Expired values are covered although there is room.
+    HealingDropsReceipts, // A healed record lacks writers whose reaping this node has not recorded.
     LevelNotRecorded, // A state that 0.4.0 would destroy is stored under a layout that it can read.
 }
 

@@ -255,7 +255,7 @@ impl Node {
         let mut local = Local::default();
         for copy in copies {
             let (key, state) = (&copy.key, &copy.state);
-            copy.applied.iter().filter(|put| state.knows(put.dot)).for_each(|put| self.covered.keep(store, key, put));
+            self.covered.keep_healed(store, key, state, &copy.applied)?;
             local = match self.shared.leader() {
                 Some(_) => replica!(self, store).keep_led(key, local, state, &copy.newest)?,
                 None => replica!(self, store).merge_data(key, local, state)?,

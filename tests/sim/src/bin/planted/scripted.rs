@@ -198,5 +198,6 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     (Bug::ReclaimsWithoutNeed, Invariant::OnlyOldKeysGo, "each_kind_gives_up_its_room_only_when_that_is_short"),
     (Bug::ReclaimsByOneClock, Invariant::OnlyOldKeysGo, "a_full_owner_is_a_year_ahead"),
     (Bug::ReclaimsWithoutRead, Invariant::OnlyOldKeysGo, "a_full_owner_has_missed_a_longer_expiry"),
+    (Bug::HealingDropsReceipts, Invariant::CountedOnce, "a_record_is_healed_after_a_round_that_it_missed"),
     (Bug::LevelNotRecorded, Invariant::EveryMemberReadsIt, "a_fraction_waits_for_an_older_region"),
 ];

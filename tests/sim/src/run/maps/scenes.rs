@@ -28,7 +28,8 @@ use busy::{
 };
 use damage::{
     a_backup_with_a_damaged_record_is_restored, a_damaged_remove_meets_a_stale_owner, a_move_meets_a_damaged_record,
-    a_stand_in_is_asked_for_a_damaged_owner, a_writer_counts_on_after_a_merge,
+    a_record_is_healed_after_a_round_that_it_missed, a_stand_in_is_asked_for_a_damaged_owner,
+    a_writer_counts_on_after_a_merge,
 };
 use limits::{
     a_merged_map_is_imported, a_retry_follows_many_old_provisionals, copies_of_different_ages_are_restored,
@@ -66,6 +67,7 @@ scenes! {
     a_backup_with_a_damaged_record_is_restored: Three,
     a_writer_counts_on_after_a_merge: Three,
     a_move_meets_a_damaged_record: Three,
+    a_record_is_healed_after_a_round_that_it_missed: Three,
     a_first_attempt_follows_a_cut_and_restarts: Hintless,
     a_first_attempt_reaches_the_next_leader: Led,
     a_follower_misses_a_write_but_hears_its_leader: Led,

@@ -61,6 +61,29 @@ impl Covered {
         Ok(())
     }
 
+    /// Keeps the dedup records that have come with `state`, which replaces a damaged record. It may have lost writers
+    /// in a round that this node has missed, so its receipts are needed too.
+    pub(crate) fn keep_healed(
+        &mut self,
+        store: &mut dyn Store,
+        key: &Key,
+        state: &State,
+        puts: &[AppliedPut],
+    ) -> Result<(), StoreError> {
+        let is_receipt = |put: &&AppliedPut| put.request == id_of(put.dot.actor);
+        for receipt in puts.iter().filter(is_receipt).filter(|_| !planted(Bug::HealingDropsReceipts)) {
+            if !self.was_reaped(store, key, receipt.dot)? {
+                self.keep(store, key, receipt);
+            }
+        }
+        for put in puts.iter().filter(|put| !is_receipt(put)) {
+            if state.knows(put.dot) || self.was_reaped(store, key, put.dot)? {
+                self.keep(store, key, put);
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn was_reaped(&self, store: &dyn Store, key: &Key, dot: Dot) -> Result<bool, StoreError> {
         Ok(dot.counter <= self.reaped_up_to(store, key, dot.actor)?)
     }

@@ -5,7 +5,7 @@ use driftkv_core::layout::{Duty, Edit, Order};
 use driftkv_core::message::{Message, Move};
 use driftkv_core::store::Flaw;
 
-use super::{Stage, Wish, cut_off, is_state};
+use super::{Stage, Wish, cut_off, is_state, miss_the_round};
 use crate::invariants::Invariant;
 use crate::world::{incarnation, member};
 
@@ -81,6 +81,21 @@ pub(super) fn a_move_meets_a_damaged_record(stage: &mut Stage) {
     stage.expect(Invariant::DamageHeals, stage.world.members().contains(&2), "the move waits for the healing");
     stage.world.heal();
     stage.wait_until("the node has left", |stage| !stage.world.members().contains(&2));
+}
+
+/// The copy that heals the record no longer knows the writer of a retry, whose first attempt then arrives.
+pub(super) fn a_record_is_healed_after_a_round_that_it_missed(stage: &mut Stage) {
+    stage.change(0, Wish::Add);
+    let late = stage.update(&[(0, Wish::Add)]);
+    stage.retry(1, &late);
+    stage.wait_until("a round ends", |stage| (0..3).all(|node| stage.has_combined(node)));
+    let has_forgotten = |stage: &Stage, node| stage.state(node).writer_count() == 1;
+    [0, 1].into_iter().for_each(|node| stage.world.lose(node, is_state));
+    miss_the_round(stage, 2, |stage| has_forgotten(stage, 0) && has_forgotten(stage, 1));
+    damage(stage, 2);
+    stage.wait_until("it heals", |stage| !stage.world.is_damaged(2, &stage.map) && has_forgotten(stage, 2));
+    cut_off(stage, 2);
+    stage.send(2, &late);
 }
 
 fn damage(stage: &mut Stage, node: usize) {
