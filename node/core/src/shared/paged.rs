@@ -64,6 +64,7 @@ impl Index {
     /// Follows a change that has led to `pages`. Returns `None` if the index must be made anew.
     pub(crate) fn follow(self, pages: &Pages, edited: &Edited, wall_ms: u64) -> Option<Index> {
         match self {
+            _ if edited.has_dropped_most() => None,
             Index::Map(mut index) => {
                 index.follow(edited);
                 Some(Index::Map(index))

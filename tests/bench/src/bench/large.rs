@@ -133,13 +133,16 @@ impl Bench {
         longest_beside(small, "loading a hash", self.send(Load::Hset, LARGEST)).await;
         longest_beside(small, "loading a sorted set", self.send(Load::Zadd, LARGEST)).await;
         longest_beside(small, "loading a map", self.send(Load::MapPut, LARGEST)).await;
-        longest_beside(small, "deleting a hash", self.ask(&format!("DEL hash{LARGEST}"))).await;
+        self.ask(&format!("EXPIRE hash{LARGEST} 10000")).await;
+        longest_beside(small, "counting all keys", self.ask("DBSIZE")).await;
         let change = self.cluster.start_successor().await;
         let moved = async {
             self.cluster.change(change).await;
             self.cluster.settled().await
         };
-        longest_beside(small, "moving three keys", moved).await;
+        longest_beside(small, "moving four keys", moved).await;
+        longest_beside(small, "deleting a hash", self.ask(&format!("DEL hash{LARGEST}"))).await;
+        longest_beside(small, "deleting a map", self.update(LARGEST, MapUpdate::clear())).await;
     }
 
     async fn run(&mut self, load: Load, size: usize, time: Duration) -> Cost {

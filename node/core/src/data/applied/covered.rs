@@ -16,6 +16,7 @@ mod generation;
 mod group;
 mod reaped;
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -128,15 +129,16 @@ impl Covered {
 
     /// Remembers every put that `before` shows and `after` does not. It must be in the commit that
     /// stores `after`.
-    pub(crate) fn remember<'a>(
+    pub(crate) fn remember(
         &mut self,
         store: &mut dyn Store,
         key: &Key,
-        before: impl IntoIterator<Item = (Dot, &'a Payload)>,
+        before: impl IntoIterator<Item = (Dot, impl Borrow<Payload>)>,
         after: &State,
     ) {
         let mut last = None;
         for (dot, payload) in before.into_iter().filter(|(dot, _)| !after.shows(*dot)) {
+            let payload = payload.borrow();
             // A state knows all items of an update or none, so one dedup record stands for them. With one for each,
             // a thousand updates of a large map would push out the dedup records of all other keys.
             let update = payload.item().map(|_| (dot.actor, payload.request));

@@ -64,16 +64,28 @@ struct Parsed {
 #[derive(Debug, Default)]
 pub(crate) struct Edited {
     pub(crate) changes: PageChanges,
-    /// The items that it has covered, and those that it has added.
-    pub(crate) covered: Vec<(Dot, Payload)>,
+    /// The pages that it has covered without a look at their items.
+    dropped: Vec<Page>,
+    /// The other items that it has covered, and those that it has added.
+    covered: Vec<(Dot, Payload)>,
     pub(crate) added: Vec<(Dot, Payload)>,
 }
 
 impl Edited {
-    /// Each of those items, and whether it was added.
-    pub(crate) fn items(&self) -> impl Iterator<Item = (Dot, &Payload, bool)> {
-        let covered = self.covered.iter().map(|(dot, payload)| (*dot, payload, false));
-        covered.chain(self.added.iter().map(|(dot, payload)| (*dot, payload, true)))
+    /// All items that it has covered.
+    pub(crate) fn covered(&self) -> impl Iterator<Item = (Dot, Payload)> {
+        self.dropped.iter().flat_map(Page::items).chain(self.covered.iter().cloned())
+    }
+
+    /// Each item that has come or gone, and whether it was added.
+    pub(crate) fn items(&self) -> impl Iterator<Item = (Dot, Payload, bool)> {
+        let covered = self.covered().map(|(dot, payload)| (dot, payload, false));
+        covered.chain(self.added.iter().map(|(dot, payload)| (*dot, payload.clone(), true)))
+    }
+
+    /// Whether it has covered most of the state.
+    pub(crate) fn has_dropped_most(&self) -> bool {
+        !self.dropped.is_empty()
     }
 }
 
@@ -168,6 +180,27 @@ impl Pages {
             self.writers.iter().map(|(actor, writer)| (*actor, Entry { top: writer.top, dots: Vec::new() })).collect();
         items.for_each(|(dot, payload)| actors.entry(dot.actor).or_default().dots.push((dot.counter, payload)));
         State { is_large: !actors.is_empty(), actors }
+    }
+
+    /// If most pages lie wholly within these ranges, as after a delete, drops them and counts the others anew.
+    pub(super) fn drop_most(&mut self, ranges: impl Iterator<Item = (Actor, u64, u64)>, edited: &mut Edited) {
+        let touched =
+            ranges.filter(|(_, first, last)| first < last).map(|(of, first, last)| self.ranks(of, first, last));
+        let inner = BTreeSet::from_iter(touched.flat_map(|ranks| ranks.start + 1..ranks.end.saturating_sub(1)));
+        if 2 * inner.len() <= self.pages.len() {
+            return;
+        }
+        self.writers.values_mut().for_each(|writer| writer.count = 0);
+        (self.sum, self.bytes, self.summary) = Default::default();
+        for (rank, page) in std::mem::take(&mut self.pages).iter().enumerate() {
+            if inner.contains(&rank) {
+                edited.changes.pages.insert(name_of(page.first), None);
+                edited.dropped.push(page.clone());
+            } else {
+                page.parse().flatten().for_each(|item| self.count(page.first.actor, &item, 1));
+                self.pages.insert(self.pages.len(), page.clone());
+            }
+        }
     }
 
     /// Covers the dots of `actor` in these ranges, which are in order.

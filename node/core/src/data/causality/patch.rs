@@ -140,6 +140,8 @@ impl Patch {
     /// Applies it to pages that it fits.
     pub(crate) fn apply(&self, pages: &mut Pages) -> Edited {
         let mut edited = Edited::default();
+        let ranges = self.gaps.iter().flat_map(|(actor, ranges)| ranges.iter().map(|it| (*actor, it.0, it.1)));
+        pages.drop_most(ranges, &mut edited);
         self.gaps.iter().for_each(|(actor, ranges)| pages.cover(*actor, ranges, &mut edited));
         for (actor, entry) in &self.news.actors {
             let known = if planted(Bug::KnownItemsAdded) { 0 } else { pages.top(*actor) };

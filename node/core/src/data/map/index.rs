@@ -48,7 +48,7 @@ impl Index {
 
     /// Follows a change of the state.
     pub(crate) fn follow(&mut self, edited: &Edited) {
-        edited.items().for_each(|(dot, payload, comes)| self.note(dot, payload, comes));
+        edited.items().for_each(|(dot, payload, comes)| self.note(dot, &payload, comes));
     }
 
     /// About how much memory it takes.
@@ -78,7 +78,7 @@ impl Index {
     }
 
     /// Applies an update to the state in `pages`, and returns the slice that it has changed. Returns `None` if it needs
-    /// the whole state.
+    /// the whole state. After a clear, the caller must cover all that lies outside the slice.
     pub(crate) fn apply(
         &mut self,
         pages: &Pages,
@@ -86,7 +86,10 @@ impl Index {
         author: Author,
         limits: &Limits,
     ) -> Result<Option<(State, Applied)>, Refusal> {
-        let Update::Changes(changes) = update else { return Ok(None) };
+        if *update == Update::Clear && pages.has_counters() {
+            return Ok(None);
+        }
+        let changes = update.changes();
         let tidied = TIDIED_MIN + 2 * changes.len();
         let untidy: Vec<Bytes> = std::iter::from_fn(|| self.untidy.pop_first()).take(tidied).collect();
         let mut expired = self.deadlines.iter().take_while(|((at_ms, _), _)| *at_ms <= author.wall_ms);

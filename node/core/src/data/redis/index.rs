@@ -103,8 +103,8 @@ impl Index {
 
     /// Follows a change that has led to `pages`. Returns `None` if it cannot, because something is hidden.
     pub(crate) fn follow(mut self, pages: &Pages, edited: &Edited, wall_ms: u64) -> Option<Index> {
-        edited.items().for_each(|(dot, payload, comes)| self.note(dot, payload, comes));
-        let names: BTreeSet<Bytes> = edited.items().filter_map(|(_, payload, _)| Some(named(payload)?.1)).collect();
+        edited.items().for_each(|(dot, payload, comes)| self.note(dot, &payload, comes));
+        let names: BTreeSet<Bytes> = edited.items().filter_map(|(_, payload, _)| Some(named(&payload)?.1)).collect();
         let slice = pages.slice(self.dots_of_slice(names.iter()));
         let view = View::of(&without_evicted(&slice, self.horizons.start), wall_ms);
         let is_clean = self.is_clean && (shows_all(&slice, &view) || planted(Bug::CleanAfterMerge));

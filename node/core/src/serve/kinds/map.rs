@@ -93,11 +93,13 @@ pub(super) fn compute_on_slice(
 ) -> Result<Option<Computed<Slices>>, Failure> {
     let (shared, limits) = (&*replica.shared, &replica.shared.settings.cluster.limits);
     let author = author(shared, put, actor, provisional_clock, began_ms);
-    let applied = index.apply(pages, &decode(update)?, author, limits).map_err(|it| failure_of_large(it, limits))?;
+    let decoded = decode(update)?;
+    let covers_rest = decoded == Update::Clear && !planted(Bug::DeleteOnSlice);
+    let applied = index.apply(pages, &decoded, author, limits).map_err(|it| failure_of_large(it, limits))?;
     let Some((before, applied)) = applied else { return Ok(None) };
     let growth = replica.quotas.measure(put, || Growth::of_items(&before, &applied.state));
     let reply = Some(reply_to_update(shared, update, &applied.state, false));
-    let change = Some(Slices { before, events: events_of(&applied), after: applied.state, covers_rest: false });
+    let change = Some(Slices { before, events: events_of(&applied), after: applied.state, covers_rest });
     Ok(Some(Computed { change, cost: Cost { growth, space: Some(SpaceFor::Write) }, reply }))
 }
 

@@ -153,7 +153,7 @@ impl Replica<'_> {
         // A patch that knows more of our own events shows a gap in our history of the key.
         let own = |epoch| Actor { incarnation: self.shared.me(), epoch };
         let own_epoch = own_epoch.filter(|epoch| pages.top(own(*epoch)) == old.top(own(*epoch)));
-        self.covered.remember(self.store, key, edited.covered.iter().map(|(dot, put)| (*dot, put)), &outline);
+        self.covered.remember(self.store, key, edited.covered(), &outline);
         let new = pages.hash();
         self.shared.outbox.observe(Event::Patched { old: old.hash(), sent: patch.hash, new });
         self.save_edited(key, old.hash(), Paged { own_epoch, pages, index }, edited);

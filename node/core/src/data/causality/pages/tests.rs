@@ -32,10 +32,10 @@ impl Replica {
         assert_eq!(Vec::from_iter(self.disk.clone()), self.pages.stored());
     }
 
-    /// Adds an item, and covers up to one. Returns the short patch.
-    fn write(&mut self, number: usize, covered: usize) -> Patch {
+    /// Adds an item, and covers up to `count` others. Returns the short patch.
+    fn write(&mut self, number: usize, covered: usize, count: usize) -> Patch {
         let actor = Actor { incarnation: Incarnation(number as u64 + 1), epoch: Epoch { boot: 1, number: 1 } };
-        let gone: BTreeSet<Dot> = self.state.dots().map(|(dot, _)| dot).skip(covered).take(1).collect();
+        let gone: BTreeSet<Dot> = self.state.dots().map(|(dot, _)| dot).skip(covered).take(count).collect();
         let change = |state: &mut State| {
             for (actor, entry) in &mut state.actors {
                 entry.dots.retain(|(counter, _)| !gone.contains(&Dot { actor: *actor, counter: *counter }));
@@ -58,6 +58,7 @@ impl Replica {
         change(&mut after);
         change(&mut self.state);
         let (patch, edited) = Patch::of_write(&mut self.pages, &before, &after);
+        assert_eq!(BTreeSet::from_iter(edited.covered().map(|(dot, _)| dot)), gone);
         self.store(edited);
         patch
     }
@@ -65,11 +66,20 @@ impl Replica {
 
 proptest! {
     #[test]
+    fn a_write_that_covers_most_items_leaves_exactly_the_others(kept in 0..12usize, count in 45..70usize, other in 0..9usize) {
+        let mut replica = Replica { state: State::default(), pages: Pages::new(PAGE_BYTES), disk: BTreeMap::new() };
+        (0..60 + other).for_each(|number| drop(replica.write(number / 60, 0, 0)));
+        let mut receiver = replica.pages.clone();
+        prop_assert!(replica.write(0, kept, count).apply(&mut receiver).has_dropped_most());
+        prop_assert_eq!((receiver.size(), receiver.value_count()), (replica.state.encode().len(), replica.state.dots().count()));
+    }
+
+    #[test]
     fn a_patch_equals_the_merge_of_its_senders_state(steps in prop::collection::vec((0..3usize, 0..4usize, 0..24usize), 0..80)) {
         let new = |_| Replica { state: State::default(), pages: Pages::new(PAGE_BYTES), disk: BTreeMap::new() };
         let mut replicas: [Replica; 3] = std::array::from_fn(new);
         for (from, to, covered) in steps {
-            let short = replicas[from].write(from, covered);
+            let short = replicas[from].write(from, covered, 1);
             let (state, pages) = (replicas[from].state.clone(), replicas[from].pages.clone());
             let Some(receiver) = replicas.get_mut(to).filter(|_| to != from) else { continue };
             let patch = if short.fits(&receiver.pages) { short } else { Patch::full(&pages, &receiver.pages.context()) };

@@ -193,7 +193,7 @@ fn save(replica: &mut Replica, put: &Put, old: Paged, written: Written) -> Ran {
     let fresh_epoch = (old.own_epoch != own_epoch).then_some(Event::FreshEpoch);
     fresh_epoch.into_iter().chain(slices.events).for_each(|event| replica.shared.outbox.observe(event));
     replica.minting.recent.insert(put.request);
-    replica.covered.remember(replica.store, key, edited.covered.iter().map(|(dot, put)| (*dot, put)), &slices.after);
+    replica.covered.remember(replica.store, key, edited.covered(), &slices.after);
     // A crash would otherwise lose the dedup record of an increment that lives on in a sum.
     let release = if key.kind().has_provisionals() && pages.has_counters() { Release::AfterSync } else { Release::Now };
     let copy = Sent { bytes: patch.encode(), pages: Some(pages.clone()) };
