@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use driftkv_core::id::CommitNo;
 use driftkv_core::node::Reads;
-use driftkv_core::record::{PREFIX_BYTES_MAX, Record, assemble, describe, is_paged};
+use driftkv_core::record::{PREFIX_BYTES_MAX, Record, assemble, describe, is_paged, pages_add_up};
 use driftkv_core::store::{
     Description, Entry, Found, Head, PageChanges, PagedRecord, Pair, RecordId, Space, Store, StoreError,
 };
@@ -255,18 +255,22 @@ impl Store for DiskStore {
 
     fn paged(&self, id: RecordId, wants_pages: bool) -> Result<Found<PagedRecord>, StoreError> {
         let pages = match self.is_paged(id) {
-            true if self.damaged_by_pages().contains(&log_id(id)) => None,
+            true if self.pages.is_damaged(&self.log, log_id(id)) => None,
             true if wants_pages => pages::read(&self.log, log_id(id)).map_err(failed("reading"))?,
             _ => Some(Vec::new()),
         };
-        let Some(pages) = pages else {
-            return Ok(self
-                .entry(id)
-                .map_or(Found::Absent, |entry| Found::Damaged(Entry { is_damaged: true, ..entry })));
-        };
+        let damaged =
+            || self.entry(id).map_or(Found::Absent, |entry| Found::Damaged(Entry { is_damaged: true, ..entry }));
+        let Some(pages) = pages else { return Ok(damaged()) };
         // Whoever keeps the key must not keep the whole record with it.
         let record = |(key, head): Pair| PagedRecord { key: Bytes::copy_from_slice(&key), head, pages };
-        found(self.log.read(log_id(id), Extent::Whole), record)
+        Ok(match found(self.log.read(log_id(id), Extent::Whole), record)? {
+            Found::Whole(it) if wants_pages && is_paged(&it.head) && !pages_add_up(&it.head, &it.pages) => {
+                self.pages.note_mismatch(log_id(id));
+                damaged()
+            }
+            found => found,
+        })
     }
 
     fn put_paged(&mut self, key: Bytes, head: Bytes, changes: PageChanges, _: &dyn Fn() -> Bytes) {
@@ -314,13 +318,13 @@ impl Store for DiskStore {
     fn damaged(&self, from: RecordId, limit: usize) -> Vec<Entry> {
         let heads = self.log.damaged(log_id(from), limit).into_iter().map(|head| head.id);
         let all: BTreeSet<Id> =
-            heads.chain(self.damaged_by_pages().into_iter().filter(|id| *id >= log_id(from))).collect();
+            heads.chain(self.pages.damaged_heads(&self.log).into_iter().filter(|id| *id >= log_id(from))).collect();
         all.into_iter().take(limit).filter_map(|id| self.entry(record_id(id))).collect()
     }
 
     fn damaged_count(&self) -> u64 {
         let is_whole = |id: &&Id| self.log.entry(**id).is_some_and(|head| !head.is_damaged);
-        self.log.damaged_count(DATA) + self.damaged_by_pages().iter().filter(is_whole).count() as u64
+        self.log.damaged_count(DATA) + self.pages.damaged_heads(&self.log).iter().filter(is_whole).count() as u64
     }
 
     fn lost_hints(&self) -> u64 {
@@ -386,12 +390,8 @@ impl DiskStore {
     }
 
     fn with_pages(&self, head: driftkv_log::Entry) -> Entry {
-        let has_damaged_page = self.pages.bytes(head.id).is_some() && self.damaged_by_pages().contains(&head.id);
+        let has_damaged_page = self.pages.is_damaged(&self.log, head.id);
         entry(driftkv_log::Entry { is_damaged: head.is_damaged || has_damaged_page, ..self.pages.add_to(head) })
-    }
-
-    fn damaged_by_pages(&self) -> BTreeSet<Id> {
-        if self.pages.is_empty() { BTreeSet::new() } else { pages::damaged_heads(&self.log) }
     }
 
     /// The id of a record, and those of its pages.

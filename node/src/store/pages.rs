@@ -3,6 +3,7 @@
 //! The key of a page is `"page" 0 (4) | id of its head (16) | name`. Its tag is the print of that head, so the index
 //! alone says whose it is. Invariant: pages are written and deleted in the commit of their head.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -15,9 +16,14 @@ use super::ids::DATA;
 pub(super) const GROUP: [u8; 8] = *b"page\0\0\0\0";
 const META: u8 = 0;
 
-/// The bytes of the pages of each head that has some.
+/// What the store knows of its pages without a read.
 #[derive(Debug, Default)]
-pub(super) struct Pages(BTreeMap<Id, u64>);
+pub(super) struct Pages {
+    /// The bytes of the pages of each head that has some.
+    bytes: BTreeMap<Id, u64>,
+    /// The heads whose pages have passed their checksums, but are not those that were written with them.
+    mismatched: RefCell<BTreeSet<Id>>,
+}
 
 /// The tag of a key of `Meta`.
 pub(super) fn tag_of(key: &[u8]) -> u64 {
@@ -39,12 +45,6 @@ pub(super) fn ids_between(first: u64, last: u64) -> (Id, Id) {
 pub(super) fn entries_of(log: &Log, head: Id) -> impl Iterator<Item = Entry> + use<> {
     let (first, last) = ids_between(head.prefix, head.prefix);
     log.entries(first, last, usize::MAX).into_iter().filter(move |page| page.tag == head.print)
-}
-
-/// The heads that have a damaged page.
-pub(super) fn damaged_heads(log: &Log) -> BTreeSet<Id> {
-    let (first, last) = ids_between(0, u64::MAX);
-    log.damaged(first, usize::MAX).iter().filter(|page| page.id <= last).map(head_of).collect()
 }
 
 /// The pages of `head` in their order, or `None` if one is damaged.
@@ -80,7 +80,26 @@ impl Pages {
     pub(super) fn of(reader: &Reader) -> Pages {
         let (mut bytes, (first, last)) = (BTreeMap::new(), ids_between(0, u64::MAX));
         entries_between(reader, first, last).for_each(|page| *bytes.entry(head_of(&page)).or_default() += page.bytes);
-        Pages(bytes)
+        Pages { bytes, mismatched: RefCell::default() }
+    }
+
+    /// Lets `head` count as damaged until it is replaced.
+    pub(super) fn note_mismatch(&self, head: Id) {
+        self.mismatched.borrow_mut().insert(head);
+    }
+
+    /// The heads that have a damaged or a wrong page.
+    pub(super) fn damaged_heads(&self, log: &Log) -> BTreeSet<Id> {
+        let (mut heads, (first, last)) = (self.mismatched.borrow().clone(), ids_between(0, u64::MAX));
+        if !self.bytes.is_empty() {
+            heads.extend(log.damaged(first, usize::MAX).iter().filter(|page| page.id <= last).map(head_of));
+        }
+        heads
+    }
+
+    pub(super) fn is_damaged(&self, log: &Log, head: Id) -> bool {
+        self.mismatched.borrow().contains(&head)
+            || (self.bytes.contains_key(&head) && self.damaged_heads(log).contains(&head))
     }
 
     /// The entry of a record, with the bytes of its pages.
@@ -89,19 +108,19 @@ impl Pages {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.bytes.is_empty() && self.mismatched.borrow().is_empty()
     }
 
     /// How many bytes the pages of `head` have, if it has any.
     pub(super) fn bytes(&self, head: Id) -> Option<u64> {
-        self.0.get(&head).copied()
+        self.bytes.get(&head).copied()
     }
 
     pub(super) fn write(&mut self, log: &mut Log, head: Id, changes: PageChanges) {
         if changes.is_anew {
             self.delete(log, head);
         }
-        let total = self.0.entry(head).or_default();
+        let total = self.bytes.entry(head).or_default();
         for (name, page) in changes.pages {
             let key = Bytes::from([&GROUP[..], &head.prefix.to_be_bytes(), &head.print.to_be_bytes(), &name].concat());
             let id = log.id(META, &key);
@@ -116,7 +135,8 @@ impl Pages {
     }
 
     pub(super) fn delete(&mut self, log: &mut Log, head: Id) {
-        if self.0.remove(&head).is_some() {
+        self.mismatched.get_mut().remove(&head);
+        if self.bytes.remove(&head).is_some() {
             entries_of(log, head).for_each(|page| log.delete(page.id));
         }
     }

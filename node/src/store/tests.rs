@@ -17,6 +17,7 @@ use super::disk::{self, DiskStore, Limits, OpenError, Syncer, Written};
 use super::progress::Progress;
 
 mod convert;
+mod pages;
 
 fn open(path: &TempDir) -> (DataDir, DiskStore, Syncer) {
     let dir = DataDir::open(path.path()).unwrap();

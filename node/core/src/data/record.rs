@@ -21,7 +21,7 @@ use crate::data::causality::{Item, Part};
 use crate::data::index::HEAD_BYTES;
 use crate::data::tree::item_hash;
 pub(crate) use paged::{PagedHead, read_pages, split};
-pub use paged::{assemble, is_paged};
+pub use paged::{assemble, is_paged, pages_add_up};
 
 const VERSION: u8 = 2;
 /// `version (1) | checksum (8) | state hash (8) | has epoch (1) | epoch (12)`

@@ -5,7 +5,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{HEADER, Record, checksum, damaged, header, put_header};
+use super::{HEADER, Record, checksum, damaged, header, put_header, state_hash};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::store::{Description, PageName, PagedRecord, StoreError};
 use crate::data::causality::{Context, Epoch, GARBAGE_MARKED, Pages};
@@ -45,7 +45,12 @@ pub fn assemble(head: &[u8], pages: &[(PageName, Bytes)]) -> Bytes {
     whole.freeze()
 }
 
-/// The opposite, for a store that keeps such records whole.
+/// Whether these are the pages that were written with this head. It takes linear time, but decodes nothing.
+pub fn pages_add_up(head: &[u8], pages: &[(PageName, Bytes)]) -> bool {
+    assemble(head, pages).get(STATE_AT..).is_some_and(|state| state_hash(state) == Record::hash_of(head))
+}
+
+/// The opposite of [`assemble`], for a store that keeps such records whole.
 pub(crate) fn split(key: Bytes, whole: Bytes) -> Result<PagedRecord, StoreError> {
     const PAGE_BYTES: usize = 256;
     let (Record { own_epoch, state }, mut pages) = (Record::decode(&key, whole)?, Pages::new(PAGE_BYTES));
