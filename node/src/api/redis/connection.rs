@@ -199,14 +199,14 @@ impl Served {
         self.run_batch().await?;
         while !self.session.has_quit {
             self.flush().await?;
-            let Served { reader, client, input, backlog, is_overrun, session, .. } = self;
+            let Served { reader, writer, client, input, output, backlog, is_overrun, session, .. } = self;
             let mut is_over = true;
             let interrupted = async {
                 tokio::select! {
                     biased;
                     () = read_ahead(reader, (input, backlog, is_overrun), client, session) => {}
                     () = any_is_set(ends.clone()) => {}
-                    () = session.await_messages() => is_over = false,
+                    written = deliver_beside_pop(writer, output, client, session) => is_over = written.is_err(),
                 }
             };
             client.set_popping(true);
@@ -308,6 +308,29 @@ async fn read_ahead(
         input.reserve(READ_BYTES);
         let Ok(received @ 1..) = reader.read_buf(input).await else { return };
         session.api.statistics.input_bytes.inc_by(received as u64);
+    }
+}
+
+/// Writes the messages of a subscriber that waits in a pop, which thus keeps its place in the line. It returns when the
+/// rights of its user must be checked anew. It is cancel safe, because `output` keeps what has not left.
+async fn deliver_beside_pop(
+    socket: &mut WriteHalf<Connection>,
+    output: &mut Vec<u8>,
+    client: &Client,
+    session: &Session,
+) -> io::Result<()> {
+    loop {
+        session.await_messages().await;
+        let Some(messages) = session.take_permitted_messages() else { return Ok(()) };
+        messages.into_iter().for_each(|message| writer::write(output, &message.into(), session.protocol));
+        let held = client.hold(output.len());
+        while !output.is_empty() {
+            let count @ 1.. = socket.write(output).await? else { return Err(io::ErrorKind::WriteZero.into()) };
+            output.drain(..count);
+            held.note_progress();
+            session.api.statistics.output_bytes.inc_by(count as u64);
+        }
+        socket.flush().await?;
     }
 }
 

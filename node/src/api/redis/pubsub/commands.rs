@@ -198,6 +198,12 @@ impl Session {
         }
     }
 
+    /// Takes the messages that wait, if there are any and the user may still read them.
+    pub(in crate::api::redis) fn take_permitted_messages(&self) -> Option<Vec<Delivery>> {
+        self.pass.clone()?.permit_channels(Right::Read, &self.subscriber.registry.as_ref()?.bucket).ok()?;
+        Some(self.subscriber.mailbox.take()).filter(|messages| !messages.is_empty())
+    }
+
     /// Takes the messages that wait. If the user may not read them any more, there are none and the connection ends.
     pub(in crate::api::redis) fn take_messages(&mut self) -> Vec<Delivery> {
         let Some(registry) = &self.subscriber.registry else { return Vec::new() };

@@ -149,3 +149,20 @@ async fn a_script_that_names_its_key_thousands_of_times_is_refused_for_the_size_
     let reply = connection.call(&["EVAL", script, "1", "s"]).await.to_string();
     assert!(reply.contains("the reply of a call is beyond the limit"), "{reply}");
 }
+
+#[tokio::test]
+async fn a_subscriber_that_waits_in_a_pop_gets_its_messages_and_keeps_its_place() {
+    let cluster = start(Shape::of(3)).await;
+    let (mut first, mut other) = (connect(&cluster, 0).await, connect(&cluster, 0).await);
+    ask(&mut first, "HELLO 3").await;
+    ask(&mut first, "SUBSCRIBE news").await;
+    first.send(b"BLPOP jobs 0\r\n").await.unwrap();
+    blocked(&cluster, 0, 1).await;
+    let mut second = begin(&cluster, 0, "BLPOP jobs 0").await;
+    blocked(&cluster, 0, 2).await;
+    expect(&mut other, &[("PUBLISH news hello", "1")]).await;
+    assert!(first.receive().await.unwrap().to_string().contains("hello"));
+    expect(&mut other, &[("RPUSH jobs a b", "2")]).await;
+    assert_eq!(first.receive().await.unwrap().to_string(), "[jobs, a]");
+    assert_eq!(second.receive().await.unwrap().to_string(), "[jobs, b]");
+}
