@@ -7,23 +7,20 @@
 //! answer is dropped.
 //! Not here: decisions about a request, which core makes, and the pipelining of a session (`kv/session`).
 
+mod listing;
 mod ring;
 mod submit;
 mod watch;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use crate::fairness::UserName;
 use driftkv_core::buckets::{Buckets, Conflicts};
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Health, Request};
-use driftkv_core::effect::{List, Listed};
 use driftkv_proto::v1;
 use driftkv_proto::v1::session_reply::Reply as Wire;
 use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
-use driftkv_wire::page::Page;
 use driftkv_wire::traceparent::Caller;
 use prost::Message;
 
@@ -32,9 +29,6 @@ use crate::driver::Handle;
 use crate::fairness::{Client, FairSemaphore, ReplyReservation};
 use crate::security::AuthContext;
 pub(super) use submit::{Rejection, Submission};
-
-/// After this time a page of a listing ends, however few keys it has.
-const PAGE_TIME: Duration = Duration::from_secs(1);
 
 /// How many pages are made at a time. Each of them takes turns with the requests of all other clients.
 const PAGES_MAX: usize = 8;
@@ -149,33 +143,6 @@ impl KvApi {
             }
             Some(_) => Err(Refusal::WrongReply),
             None => Err(Failure::ShuttingDown { maybe_applied: false }.into()),
-        }
-    }
-
-    /// Returns one page of keys.
-    pub async fn list(&self, mut call: CallInfo, list: v1::ListRequest) -> Result<Reserved<v1::ListReply>, Refusal> {
-        let mut page = Page::new(call.pass.permit_listing(list)?, &self.buckets)?;
-        let (_turn, began) = (self.pages.take(&call.pass.user()).await.map_err(Refusal::overloaded)?, Instant::now());
-        while let Some(step) = page.next_step() {
-            match self.handle.admin(AdminRequest::List(step)).await {
-                Some(AdminReply::Listed(listed)) => page.add(listed?)?,
-                Some(_) => return Err(Refusal::WrongReply),
-                None => return Err(Failure::ShuttingDown { maybe_applied: false }.into()),
-            }
-            if began.elapsed() > PAGE_TIME {
-                break;
-            }
-        }
-        let reply = page.finish()?;
-        call.reserve(v1::ListReply { next_page_token: call.pass.sign(reply.next_page_token), ..reply })
-    }
-
-    /// Takes one step of a listing that `user` may make, when it is that user's turn.
-    pub(super) async fn list_step(&self, user: &UserName, step: List) -> Result<Listed, Failure> {
-        let _turn = self.pages.take(user).await.map_err(Failure::OverShare)?;
-        match self.handle.admin(AdminRequest::List(step)).await {
-            Some(AdminReply::Listed(listed)) => listed,
-            _ => Err(Failure::ShuttingDown { maybe_applied: false }),
         }
     }
 

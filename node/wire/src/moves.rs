@@ -65,10 +65,20 @@ pub(super) fn from_wire(message: v1::Move) -> Result<Move, Malformed> {
     };
     Ok(match message.kind.ok_or(Malformed("move: unknown kind"))? {
         Kind::CopyAsk(v1::CopyAsk { op, partition, cursor, bytes_max, listing: Some(listing), .. }) => {
-            let v1::ListFilter { bucket, prefix, omits_values, omits_maps, omits_redis, only_redis, takes_stubs } =
-                listing;
-            let (partition, filter) =
-                (PartitionId(partition), Filter { bucket, prefix, omits_values, omits_maps, omits_redis, only_redis });
+            let v1::ListFilter {
+                bucket,
+                prefix,
+                omits_values,
+                omits_maps,
+                omits_redis,
+                only_redis,
+                defers_large,
+                takes_stubs,
+            } = listing;
+            let (partition, filter) = (
+                PartitionId(partition),
+                Filter { bucket, prefix, omits_values, omits_maps, omits_redis, only_redis, defers_large },
+            );
             Move::ListAsk(Box::new(ListAsk { op, partition, from: key_in(&cursor)?, bytes_max, filter, takes_stubs }))
         }
         Kind::CopyGive(v1::CopyGive { op, listing: Some(part), .. }) => {
@@ -98,9 +108,17 @@ pub(super) fn from_wire(message: v1::Move) -> Result<Move, Malformed> {
 }
 
 fn ask_to_wire(ListAsk { op, partition, from, bytes_max, filter, takes_stubs }: ListAsk) -> v1::CopyAsk {
-    let Filter { bucket, prefix, omits_values, omits_maps, omits_redis, only_redis } = filter;
-    let listing =
-        Some(v1::ListFilter { bucket, prefix, omits_values, omits_maps, omits_redis, only_redis, takes_stubs });
+    let Filter { bucket, prefix, omits_values, omits_maps, omits_redis, only_redis, defers_large } = filter;
+    let listing = Some(v1::ListFilter {
+        bucket,
+        prefix,
+        omits_values,
+        omits_maps,
+        omits_redis,
+        only_redis,
+        defers_large,
+        takes_stubs,
+    });
     v1::CopyAsk { op, partition: partition.0, cursor: cursor_at(&from), bytes_max, listing, damaged_item: None }
 }
 

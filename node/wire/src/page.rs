@@ -79,7 +79,8 @@ impl Page {
         let r = if r > 0 { r } else { bucket.as_ref().and_then(|name| buckets.get(name)?.read_quorum).unwrap_or(0) };
         // A listing with values must meet the maps and Redis keys that it would leave out.
         let (omits_maps, omits_redis) = (!with_maps && !with_values, !with_redis && !with_values);
-        let filter = Filter { bucket, prefix, omits_values: !with_values, omits_maps, omits_redis, only_redis: false };
+        let filter =
+            Filter { bucket, prefix, omits_values: !with_values, omits_maps, omits_redis, ..Filter::default() };
         Ok(Page {
             next: Some(List { from, r, is_local: this_node_only, filter }),
             with_values,
@@ -101,7 +102,7 @@ impl Page {
 
     /// Takes as much of a step as fits, but at least one key for the page.
     /// Errors: the listing has values, and would have to leave out a map or a Redis key.
-    pub fn add(&mut self, Listed { keys, mut next }: Listed) -> Result<(), Invalid> {
+    pub fn add(&mut self, Listed { keys, mut next, .. }: Listed) -> Result<(), Invalid> {
         let Some(step) = self.next.take() else { return Ok(()) };
         for (key, shown) in keys {
             self.check(&key, shown.as_ref())?;

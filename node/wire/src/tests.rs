@@ -181,7 +181,7 @@ fn reap() -> impl Strategy<Value = Message> {
 
 fn listing() -> impl Strategy<Value = Message> {
     use proptest::{collection, option};
-    let ask = (any::<(u64, u32)>(), partition(), bytes(), option::of(bytes()), bytes(), any::<[bool; 5]>());
+    let ask = (any::<(u64, u32)>(), partition(), bytes(), option::of(bytes()), bytes(), any::<[bool; 6]>());
     let ask = ask.prop_map(
         |(
             (op, bytes_max),
@@ -189,9 +189,9 @@ fn listing() -> impl Strategy<Value = Message> {
             from,
             bucket,
             prefix,
-            [omits_values, omits_maps, omits_redis, only_redis, takes_stubs],
+            [omits_values, omits_maps, omits_redis, only_redis, defers_large, takes_stubs],
         )| {
-            let filter = Filter { bucket, prefix, omits_values, omits_maps, omits_redis, only_redis };
+            let filter = Filter { bucket, prefix, omits_values, omits_maps, omits_redis, only_redis, defers_large };
             Move::ListAsk(Box::new(ListAsk { op, partition, from, bytes_max, filter, takes_stubs }))
         },
     );

@@ -6181,6 +6181,9 @@ pub struct ListFilter {
     pub omits_redis: bool,
     #[prost(bool, tag = "7")]
     pub only_redis: bool,
+    /// a probe will do for a key that lies in pages
+    #[prost(bool, tag = "8")]
+    pub defers_large: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CopyGive {

@@ -139,7 +139,7 @@ impl Node {
         {
             match pick.reading {
                 Reading::Whole => reads.records.push(pick.entry.id),
-                Reading::Stub | Reading::KeyFirst => reads.heads.push(pick.entry.id),
+                Reading::Stub | Reading::Deferred | Reading::KeyFirst => reads.heads.push(pick.entry.id),
             }
             records.extend((pick.reading == Reading::KeyFirst).then_some(pick.entry.id));
         }

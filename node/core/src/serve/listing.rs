@@ -248,10 +248,10 @@ impl Listings {
     fn finish_step(&mut self, store: &dyn Store, shared: &mut Shared, op: ListOp) -> Result<(), StoreError> {
         let (is_leader_mode, wall_ms) = (shared.leader().is_some(), |key: &Key| shared.wall_ms_for(key));
         match op.fold.listed(&op.step.list.filter, &shared.outbox.rows, is_leader_mode, wall_ms) {
-            Some(Listed { keys, next }) => {
+            Some(Listed { keys, deferred, next }) => {
                 let (_, next_partition) = partition_range(op.partition, shared.settings.cluster.partitions);
                 let next = next.or(next_partition.map(|start| Bytes::copy_from_slice(&start)));
-                reply(shared, op.step.token, Ok(Listed { keys, next }));
+                reply(shared, op.step.token, Ok(Listed { keys, deferred, next }));
             }
             None if op.step.takes_stubs => return self.ask(store, shared, Step { takes_stubs: false, ..op.step }),
             // A peer has sent a stub although it was not asked for one.

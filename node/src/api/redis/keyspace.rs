@@ -153,6 +153,7 @@ impl Store<'_> {
             omits_maps: true,
             omits_redis: false,
             only_redis: true,
+            defers_large: true,
         };
         let from = || Bytes::copy_from_slice(&position_at(cursor).to_be_bytes());
         Walk {

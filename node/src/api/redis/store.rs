@@ -224,7 +224,7 @@ impl Store<'_> {
     pub(super) async fn list(&self, list: &List) -> Result<Listed, Fault> {
         let bucket = self.database.bucket.clone();
         self.pass.clone().permit_listing(v1::ListRequest { bucket, ..v1::ListRequest::default() })?;
-        self.repeat(|_| async { Ok(self.api.kv.list_step(&self.pass.user(), list.clone()).await?) }).await
+        self.repeat(|_| async { Ok(self.api.kv.list_step(self.pass, list.clone()).await?) }).await
     }
 
     fn key(&self, key: &Bytes) -> Key {

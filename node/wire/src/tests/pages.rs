@@ -26,7 +26,7 @@ fn page(request: &ListRequest) -> Result<ListReply, v1::Error> {
     while let Some(step) = page.next_step() {
         let keys = ring.iter().filter(|key| key.storage_key() >= step.from && step.filter.takes(key)).map(with_value);
         let keys = keys.map(|(key, shown)| (key, (!step.filter.omits_values).then_some(shown))).collect();
-        page.add(Listed { keys, next: None }).unwrap();
+        page.add(Listed { keys, deferred: Vec::new(), next: None }).unwrap();
     }
     page.finish()
 }

@@ -38,7 +38,8 @@ pub struct Value {
 }
 
 impl Type {
-    pub(super) const ALL: [Type; 5] = [Type::String, Type::Hash, Type::Set, Type::List, Type::SortedSet];
+    /// All types.
+    pub const ALL: [Type; 5] = [Type::String, Type::Hash, Type::Set, Type::List, Type::SortedSet];
 
     /// What `TYPE` calls it.
     pub fn name(self) -> &'static str {

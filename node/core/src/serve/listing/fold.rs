@@ -2,6 +2,7 @@
 //!
 //! A *stub* has only the hash of a state that shows something for ever. It decides its key if no replica has
 //! another state. Otherwise that state may cover the stub's values, and the records must be read.
+//! A key for which any replica gives only a probe is *deferred* to the caller.
 //!
 //! Invariant: the result ends where the shortest part ends. So each key in it was read from all replicas.
 
@@ -11,7 +12,7 @@ use bytes::Bytes;
 
 use crate::base::codec::Malformed;
 use crate::base::id::{Key, position_between};
-use crate::data::causality::State;
+use crate::data::causality::{Patch, State};
 use crate::data::redis::without_evicted;
 use crate::shared::effect::{Filter, Listed, Shown};
 use crate::shared::message::{ListPart, ListedState};
@@ -25,23 +26,27 @@ pub(super) struct Fold {
     end: Option<Bytes>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Seen {
     /// The merge of all but the stubs.
     state: State,
     first_hash: u64,
     differs: bool,
     has_stub: bool,
+    is_deferred: bool,
 }
 
 impl Fold {
     /// Errors: a state is malformed. Nothing of the part was taken.
     pub(super) fn add(&mut self, ListPart { states, end }: ListPart) -> Result<(), Malformed> {
-        let decode = |ListedState { key, hash, state }| Ok((key, hash, State::decode(state)?));
+        let decode = |ListedState { key, hash, state }| {
+            Ok((key, hash, (!Patch::is_one(&state)).then(|| State::decode(state)).transpose()?))
+        };
         for (key, hash, state) in states.into_iter().map(decode).collect::<Result<Vec<_>, Malformed>>()? {
-            let new = Seen { state: State::default(), first_hash: hash, differs: false, has_stub: false };
-            let seen = self.keys.entry(key).or_insert(new);
+            let seen = self.keys.entry(key).or_insert(Seen { first_hash: hash, ..Seen::default() });
             seen.differs |= hash != seen.first_hash;
+            seen.is_deferred |= state.is_none();
+            let Some(state) = state else { continue };
             seen.has_stub |= state.is_empty();
             seen.state.merge(&state);
         }
@@ -58,19 +63,24 @@ impl Fold {
         is_leader_mode: bool,
         wall_ms: impl Fn(&Key) -> u64,
     ) -> Option<Listed> {
-        let (mut keys, mut last): (_, Option<&Bytes>) = (Vec::new(), None);
+        let (mut keys, mut deferred, mut last) = (Vec::new(), Vec::new(), None::<&Bytes>);
         for (place, seen) in self.keys.iter().take_while(|(key, _)| self.end.as_ref().is_none_or(|end| *key < end)) {
             if seen.has_stub && seen.differs {
-                return Some(Listed { keys, next: Some(position_between(last?, place)) });
+                return Some(Listed { keys, deferred, next: Some(position_between(last?, place)) });
             }
             last = Some(place);
             let Some(key) = Key::from_storage_key(place).filter(|key| filter.takes(key)) else { continue };
+            if seen.is_deferred {
+                deferred.push(key.clone());
+                keys.push((key, None));
+                continue;
+            }
             let shown =
                 Shown::of(&key, &without_evicted(&seen.state, rows.horizon_of(&key)), is_leader_mode, wall_ms(&key));
             if seen.has_stub || !shown.is_empty() {
                 keys.push((key, (!filter.omits_values).then_some(shown)));
             }
         }
-        Some(Listed { keys, next: self.end.clone() })
+        Some(Listed { keys, deferred, next: self.end.clone() })
     }
 }

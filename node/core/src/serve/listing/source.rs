@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use crate::base::id::{Key, position_between};
 use crate::base::store::{Entry, Found, Head, Store, StoreError};
+use crate::data::causality::{Context, Patch};
 use crate::data::index::{HEAD_BYTES, position_of, positions, visit};
 use crate::data::part::RECORD_COST;
 use crate::data::record::Stored;
@@ -22,6 +23,8 @@ pub(crate) const ENTRIES_MAX: usize = 16 << 10;
 pub(crate) enum Reading {
     /// Its start, which has all that a stub needs.
     Stub,
+    /// Its start, because the caller looks this large key up itself.
+    Deferred,
     /// Its start, and all of it only if the key has the prefix and its metadata is not enough.
     KeyFirst,
     /// All of it.
@@ -64,7 +67,7 @@ impl Plan {
                 passed = here.replace(entry.id.position);
             }
             if has_label(entry.id.label) {
-                let reading = reading(&entry, ask);
+                let reading = reading(store, &entry, ask);
                 bytes += RECORD_COST + if reading == Reading::Whole { entry.bytes as usize } else { HEAD_BYTES };
                 picks.push(Pick { entry, reading, passed });
             }
@@ -100,12 +103,14 @@ pub(crate) fn read_part(store: &dyn Store, ask: &ListAsk, q: u32) -> Result<Opti
     Ok(Some(ListPart { states, end }))
 }
 
-fn reading(entry: &Entry, ask: &ListAsk) -> Reading {
+fn reading(store: &dyn Store, entry: &Entry, ask: &ListAsk) -> Reading {
     let is_lasting = entry.description.has_value && !entry.description.may_need_reaping;
     if entry.bytes as usize <= HEAD_BYTES {
         Reading::Whole
     } else if is_lasting && ask.takes_stubs {
         Reading::Stub
+    } else if ask.filter.defers_large && entry.bytes > ask.bytes_max && store.is_paged(entry.id) {
+        Reading::Deferred
     } else if ask.filter.prefix.is_empty() && !ask.filter.omits_values {
         Reading::Whole
     } else {
@@ -129,8 +134,13 @@ fn read_state(
         if !is_wanted(&key) {
             return Ok(Found::Absent);
         }
-        let state = if reading == Reading::Stub { Some(Bytes::new()) } else { metadata };
-        if let Some(state) = state.filter(|_| ask.filter.omits_values) {
+        let state = match reading {
+            Reading::Deferred => Some(Patch::probe(hash, &Context::default()).encode()),
+            _ if !ask.filter.omits_values => None,
+            Reading::Stub => Some(Bytes::new()),
+            Reading::KeyFirst | Reading::Whole => metadata,
+        };
+        if let Some(state) = state {
             return Ok(Found::Whole((ListedState { key, hash, state }, false)));
         }
     }

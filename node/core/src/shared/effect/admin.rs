@@ -47,6 +47,8 @@ pub struct Filter {
     pub omits_redis: bool,
     /// Whether all others are.
     pub only_redis: bool,
+    /// Whether the caller looks up large keys itself, so that no step reads one whole.
+    pub defers_large: bool,
 }
 
 impl Filter {
@@ -65,6 +67,8 @@ pub struct Listed {
     /// The wanted keys that have values and maps that have entries, in the order of the ring. What they hold is
     /// there unless the filter omits it.
     pub keys: Vec<(Key, Option<Shown>)>,
+    /// Those of them that are large and were not read. They may show nothing.
+    pub deferred: Vec<Key>,
     /// Where the next step begins; `None` at the end of the ring.
     pub next: Option<Bytes>,
 }

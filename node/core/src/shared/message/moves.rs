@@ -51,7 +51,8 @@ pub struct ListedState {
     pub key: Bytes,
     /// The hash of the state as it is stored.
     pub hash: u64,
-    /// The state, whose values are empty unless they are wanted. A stub has no bytes here.
+    /// The state, whose values are empty unless they are wanted. A stub has no bytes here, and a deferred key has
+    /// a probe.
     pub state: Bytes,
 }
 

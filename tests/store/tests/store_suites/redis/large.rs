@@ -314,3 +314,26 @@ async fn writes_that_need_a_fallback_hold_only_a_few_whole_copies() {
     }
     assert!(written > 0);
 }
+
+#[tokio::test]
+async fn listings_do_not_read_a_key_whole_to_learn_its_type_or_whether_it_has_expired() {
+    let cluster = start(Shape::of(4)).await;
+    let mut connection = connect(&cluster, 0).await;
+    fill(&mut connection, "HSET hash", &format!("f# {}", "v".repeat(2_000)), MEMBERS).await;
+    fill(&mut connection, "SADD expired", "m#", MEMBERS).await;
+    expect(&mut connection, &[("EXPIRE hash 1000", "1"), ("PEXPIRE expired 50", "1")]).await;
+    shows(&cluster, 0, "EXISTS expired", "0").await;
+    cluster.replicas_identical().await;
+    // Compaction and scrubbing read too, so one round without them is enough.
+    eventually("the listings read less than one copy of the key", async || {
+        let before = Usage::read_all(&cluster.pids());
+        expect(&mut connection, &[("DBSIZE", "1"), ("KEYS *", "[hash]")]).await;
+        let mut pages = Vec::new();
+        for kind in ["hash", "set"] {
+            pages.push(ask(&mut connection, &format!("SCAN 0 TYPE {kind}")).await);
+        }
+        let read = (Usage::read_all(&cluster.pids()) - before).asked_bytes;
+        (read < 6_000_000 && pages[0].ends_with(" [hash]]") && pages[1].ends_with(" []]")).then_some(())
+    })
+    .await;
+}
