@@ -18,7 +18,7 @@ from harness import OPEN, PATIENCE_SECONDS, ROOT, cluster, environment, run
 from manual import Block, commands, matches
 from markdown_it import MarkdownIt
 
-GUIDES = ["quorums", "partitions", "values", "deletes", "leader", "redis", "faults"]
+GUIDES = ["quorums", "partitions", "values", "deletes", "leader", "redis", "large-keys", "faults"]
 READS = re.compile(r"driftkv (\w+ )?(get|status)\b[^|]*|redis-cli .* get .*|curl \S+|.* --dry-run")
 # Each cluster places its keys anew, and timing decides which nodes answer first.
 VARYING = re.compile(
@@ -60,7 +60,7 @@ def run_in_terminal(command: str, folder: Path) -> tuple[int, str]:
 
 def follow(command: str, shown: str, folder: Path) -> None:
     deadline = time.monotonic() + (PATIENCE_SECONDS if READS.fullmatch(command) else 0)
-    if command.startswith("redis-cli "):
+    if "redis-cli " in command:
         programs = run([ROOT / "tests/valkey"], ROOT, os.environ).strip()
         command = command.replace("redis-cli", f"'{programs}/valkey-cli'", 1)
     while True:
