@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use driftkv_harness::cluster::{Cluster, Shape, eventually};
+use driftkv_harness::cluster::{Cluster, SOON, Shape, eventually};
 use driftkv_harness::page::Page;
 use driftkv_harness::resp::Connection;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::{ask, connect, expect, start};
@@ -153,16 +155,21 @@ async fn a_script_that_names_its_key_thousands_of_times_is_refused_for_the_size_
 #[tokio::test]
 async fn a_subscriber_that_waits_in_a_pop_gets_its_messages_and_keeps_its_place() {
     let cluster = start(Shape::of(3)).await;
-    let (mut first, mut other) = (connect(&cluster, 0).await, connect(&cluster, 0).await);
-    ask(&mut first, "HELLO 3").await;
-    ask(&mut first, "SUBSCRIBE news").await;
-    first.send(b"BLPOP jobs 0\r\n").await.unwrap();
+    let mut other = connect(&cluster, 0).await;
+    // The connections of the harness read no RESP3.
+    let mut first = TcpStream::connect(cluster.redis_address(0)).await.unwrap();
+    first.write_all(b"HELLO 3\r\nSUBSCRIBE news\r\nBLPOP jobs 0\r\n").await.unwrap();
+    let mut lines = BufReader::new(first).lines();
+    let mut first_gets = async |wanted: &str| {
+        let read = async { while lines.next_line().await.unwrap().unwrap() != wanted {} };
+        tokio::time::timeout(SOON, read).await.expect(wanted);
+    };
     blocked(&cluster, 0, 1).await;
     let mut second = begin(&cluster, 0, "BLPOP jobs 0").await;
     blocked(&cluster, 0, 2).await;
     expect(&mut other, &[("PUBLISH news hello", "1")]).await;
-    assert!(first.receive().await.unwrap().to_string().contains("hello"));
+    first_gets("hello").await;
     expect(&mut other, &[("RPUSH jobs a b", "2")]).await;
-    assert_eq!(first.receive().await.unwrap().to_string(), "[jobs, a]");
+    first_gets("a").await;
     assert_eq!(second.receive().await.unwrap().to_string(), "[jobs, b]");
 }

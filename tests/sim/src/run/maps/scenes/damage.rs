@@ -2,10 +2,10 @@
 
 use driftkv_core::effect::Failure;
 use driftkv_core::layout::{Duty, Edit, Order};
-use driftkv_core::message::{Message, Move};
+use driftkv_core::message::{Message, Move, Reap};
 use driftkv_core::store::Flaw;
 
-use super::{Stage, Wish, cut_off, is_state, miss_the_round};
+use super::{Stage, Wish, cut_off, is_state};
 use crate::invariants::Invariant;
 use crate::world::{incarnation, member};
 
@@ -89,9 +89,11 @@ pub(super) fn a_record_is_healed_after_a_round_that_it_missed(stage: &mut Stage)
     let late = stage.update(&[(0, Wish::Add)]);
     stage.retry(1, &late);
     stage.wait_until("a round ends", |stage| (0..3).all(|node| stage.has_combined(node)));
-    let has_forgotten = |stage: &Stage, node| stage.state(node).writer_count() == 1;
-    [0, 1].into_iter().for_each(|node| stage.world.lose(node, is_state));
-    miss_the_round(stage, 2, |stage| has_forgotten(stage, 0) && has_forgotten(stage, 1));
+    let has_forgotten =
+        |stage: &Stage, node| stage.state(node).context().0.keys().all(|writer| writer.incarnation != incarnation(1));
+    stage.world.lose(2, |message| matches!(message, Message::Reap(Reap::Drop(_))));
+    stage.wait_until("the next round ends", |stage| has_forgotten(stage, 0) && has_forgotten(stage, 1));
+    (0..3).for_each(|node| stage.world.lose(node, is_state));
     damage(stage, 2);
     stage.wait_until("it heals", |stage| !stage.world.is_damaged(2, &stage.map) && has_forgotten(stage, 2));
     cut_off(stage, 2);
