@@ -35,6 +35,9 @@ impl Source {
     pub fn open(data: &Path) -> Result<Source, StoreError> {
         let failed =
             |error: &dyn std::fmt::Display| StoreError(format!("{} cannot be salvaged: {error}", data.display()));
+        if !data.join(LOG).is_dir() && data.join("data").join(LOG).is_dir() {
+            return Err(failed(&format_args!("the data directory is {}; name that", data.join("data").display())));
+        }
         let locks = share(data).ok_or_else(|| failed(&"a node is using it; stop that first"))?;
         let folder = Arc::new(Folder::read_only(&data.join(LOG)));
         let (log, gaps, was_closed) = driftkv_log::salvage(folder, options(data)).map_err(|error| failed(&error))?;

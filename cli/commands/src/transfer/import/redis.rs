@@ -60,7 +60,10 @@ async fn fill(client: &Client, record: &Record, overwrites: bool, written: &mut 
             true => *written = end,
             false if *written == 0 => return Ok(Outcome::KeptRedis),
             false => {
-                let why = format!("only {written} of its entries arrived, because something else has changed the key");
+                let why = format!(
+                    "only {written} of its entries arrived, because something else has changed the key. \
+                     They stay, so stop its writers and import again with --overwrite"
+                );
                 return Ok(Outcome::Refused(Failure::new(Exit::Failed, why)));
             }
         }
