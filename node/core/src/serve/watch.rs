@@ -22,6 +22,7 @@ use crate::data::causality::State;
 use crate::serve::replica::{Observer, Written};
 use crate::shared::Shared;
 use crate::shared::effect::{Effect, Failure, Get, Reply, Watch};
+use crate::shared::message::Wanted;
 use crate::shared::outbox::Release;
 use bookmark::{Found, Since};
 use group::Group;
@@ -147,17 +148,16 @@ impl Watches {
             };
             let Some(group) = self.groups.get(&number) else { break };
             let (get, record) = (group.get.clone(), store.id_of(&group.get.key.storage_key()));
+            // The watch of a blocking pop does not read a large key.
+            let entry = store.entry(record).filter(|_| get.wanted != Wanted::Nothing || !store.is_paged(record));
             if group.is_empty() {
                 self.remove_group(number);
-            } else if !group.is_postponed
-                && store.entry(record).is_some_and(|it| !it.is_damaged)
-                && !store.prefetch(&[record])
-            {
+            } else if !group.is_postponed && entry.is_some_and(|it| !it.is_damaged) && !store.prefetch(&[record]) {
                 self.change(number, now, |group| group.postpone(now));
             } else {
                 self.last_number += 1;
                 let token = READ_TOKEN | self.last_number;
-                let stored = store.entry(record).map_or(0, |entry| entry.bytes as usize);
+                let stored = entry.map_or(0, |entry| entry.bytes as usize);
                 let bytes = if shared.is_owner(&get.key) { stored } else { group.bytes.unwrap_or(READ_BYTES_GUESS) };
                 self.read_bytes += bytes;
                 self.reads.insert(token, Read { group: number, bytes, found: Found::default() });

@@ -144,6 +144,9 @@ pub(super) fn compute_on_slice(
     let Some(transaction) = Some(decode(transaction)?).filter(|it| it.watched.is_none()) else { return Ok(None) };
     let run = |author, context: Context| index.run(pages, &transaction, author, context);
     let Some((before, ran)) = in_context(replica.shared, put, actor, run)? else { return Ok(None) };
+    if let Some(cache) = replica.shared.cache_activity(&put.key).filter(|_| put.write.only_reads()) {
+        *(if index.value().is_some() { &mut cache.hits } else { &mut cache.misses }) += 1;
+    }
     let covers_rest = ran.has_cleared && !planted(Bug::DeleteOnSlice);
     let Computed { change, cost, reply } = judge(replica, put, &transaction, &before, ran);
     Ok(Some(Computed {
