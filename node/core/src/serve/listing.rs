@@ -74,7 +74,7 @@ pub(crate) fn first_question(shared: &Shared, list: &List) -> ListAsk {
     ListAsk { op: 0, partition, from, bytes_max, takes_stubs: takes_stubs(shared, &filter), filter }
 }
 
-/// A stub says that its key shows for ever, which is not so in a cache.
+/// A stub says that its key shows, which the record alone cannot say in a cache.
 fn takes_stubs(shared: &Shared, filter: &Filter) -> bool {
     let may_list = |cache: &String| !filter.omits_redis && filter.bucket.as_ref().is_none_or(|bucket| bucket == cache);
     filter.omits_values && !shared.caches.keys().any(may_list)
@@ -167,8 +167,7 @@ impl Listings {
         if !asked.contains(&me) {
             return Ok(());
         }
-        let q = shared.settings.cluster.partitions;
-        let part = if is_left_over { Some(ListPart::default()) } else { source::read_part(store, &ask, q)? };
+        let part = if is_left_over { Some(ListPart::default()) } else { source::read_part(store, shared, &ask)? };
         self.on_give(store, shared, me, op, part)
     }
 
@@ -279,7 +278,7 @@ pub(crate) fn on_ask(
 ) -> Result<(), StoreError> {
     if shared.not_ready().is_none() && shared.is_primary(ask.partition, shared.me()) {
         let ask = ListAsk { bytes_max: ask.bytes_max.min(shared.settings.part_bytes), ..ask };
-        let part = source::read_part(store, &ask, shared.settings.cluster.partitions)?;
+        let part = source::read_part(store, shared, &ask)?;
         shared.outbox.send(Release::AfterSync, from, Message::Move(Move::ListGive { op: ask.op, part }));
     }
     Ok(())

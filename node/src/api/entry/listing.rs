@@ -1,7 +1,7 @@
 //! Makes the pages of listings from core's steps.
 //!
-//! To read a large key whole would delay all others. So a step that needs no values defers such a key, and an ordinary
-//! read of its type or its first name says whether it exists.
+//! To read a large key whole would delay all others. So a step that needs no values defers such a key unless its
+//! heads decide, and an ordinary read of its type or its first name says whether it exists.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -23,6 +23,9 @@ use crate::security::AuthContext;
 
 /// After this time a page of a listing ends, however few keys it has.
 const PAGE_TIME: Duration = Duration::from_secs(1);
+/// How long the look-up of a deferred key may take, and the pauses while its first owner is taking over.
+const LOOK_UP_TIMEOUT_MS: u32 = 2_000;
+const HANDOVER_PAUSES: [Duration; 3] = [Duration::from_millis(5), Duration::from_millis(50), Duration::ZERO];
 
 impl KvApi {
     /// Returns one page of keys.
@@ -30,13 +33,8 @@ impl KvApi {
         let mut page = Page::new(call.pass.permit_listing(list)?, &self.buckets)?;
         let (_turn, began) = (self.pages.take(&call.pass.user()).await.map_err(Refusal::overloaded)?, Instant::now());
         while let Some(step) = page.next_step() {
-            let filter = Filter { defers_large: step.filter.omits_values && !step.is_local, ..step.filter.clone() };
-            let listed = self.take_step(List { filter, ..step.clone() }).await?;
-            match self.look_up_deferred(&call.pass, &step, listed).await {
-                Ok(listed) => page.add(listed)?,
-                // A look-up may need the first owner of its key, but any R owners must be enough for this listing.
-                Err(_) => page.add(self.take_step(step).await?)?,
-            }
+            let defers_large = step.filter.omits_values && !step.is_local;
+            page.add(self.decide_step(&call.pass, with_deferral(&step, defers_large)).await?)?;
             if began.elapsed() > PAGE_TIME {
                 break;
             }
@@ -49,7 +47,24 @@ impl KvApi {
     /// its type.
     pub(in crate::api) async fn list_step(&self, pass: &AuthContext, step: List) -> Result<Listed, Failure> {
         let _turn = self.pages.take(&pass.user()).await.map_err(Failure::OverShare)?;
-        self.look_up_deferred(pass, &step, self.take_step(step.clone()).await?).await
+        self.decide_step(pass, step).await
+    }
+
+    /// Takes a step, and decides its deferred keys.
+    async fn decide_step(&self, pass: &AuthContext, step: List) -> Result<Listed, Failure> {
+        let listed = self.take_step(step.clone()).await?;
+        if listed.deferred.is_empty() {
+            return Ok(listed);
+        }
+        for pause in HANDOVER_PAUSES {
+            match self.look_up_deferred(pass, &step, &listed).await {
+                Ok(decided) => return Ok(decided),
+                Err(Failure::NotReady(_)) => tokio::time::sleep(pause).await,
+                Err(_) => break,
+            }
+        }
+        // A look-up may need the first owner of its key, but any R owners must be enough for a listing.
+        self.take_step(with_deferral(&step, false)).await
     }
 
     async fn take_step(&self, step: List) -> Result<Listed, Failure> {
@@ -60,16 +75,16 @@ impl KvApi {
     }
 
     /// Leaves out the deferred keys that do not exist.
-    async fn look_up_deferred(&self, pass: &AuthContext, step: &List, listed: Listed) -> Result<Listed, Failure> {
+    async fn look_up_deferred(&self, pass: &AuthContext, step: &List, listed: &Listed) -> Result<Listed, Failure> {
         let mut keys = Vec::with_capacity(listed.keys.len());
-        for (key, shown) in listed.keys {
+        for (key, shown) in listed.keys.iter().cloned() {
             if !listed.deferred.contains(&key) {
                 keys.push((key, shown));
             } else if let Some(shown) = Box::pin(self.look_up(pass, key.clone(), step.r)).await? {
                 keys.push((key, (!step.filter.omits_values).then_some(shown)));
             }
         }
-        Ok(Listed { keys, deferred: Vec::new(), next: listed.next })
+        Ok(Listed { keys, deferred: Vec::new(), next: listed.next.clone() })
     }
 
     /// Returns the first names of a map, or a Redis value without its fields; `None` if the key does not exist.
@@ -89,12 +104,27 @@ impl KvApi {
     }
 }
 
+fn with_deferral(step: &List, defers_large: bool) -> List {
+    List { filter: Filter { defers_large, ..step.filter.clone() }, ..step.clone() }
+}
+
 /// The cheapest read that says whether a large key exists.
 fn least_read(key: Key, r: u32) -> Request {
     let Some(command) = Command::find(b"TYPE").filter(|_| key.is_redis()) else {
         let wanted = Wanted::Names(NameRange { limit: 1, ..NameRange::default() });
-        return Request::Get(Get { key, mode: ReadMode::Eventual, max_age_ms: 0, r, timeout_ms: 0, wanted });
+        return Request::Get(Get {
+            key,
+            mode: ReadMode::Eventual,
+            max_age_ms: 0,
+            r,
+            timeout_ms: LOOK_UP_TIMEOUT_MS,
+            wanted,
+        });
     };
     let transaction = Transaction::of(Step::Command(command, Vec::new()));
-    Request::Put(Put { r, ..Put::of_reads(key, &transaction, RequestId(rand::random())).at_first_owner() })
+    Request::Put(Put {
+        r,
+        timeout_ms: LOOK_UP_TIMEOUT_MS,
+        ..Put::of_reads(key, &transaction, RequestId(rand::random())).at_first_owner()
+    })
 }

@@ -1,7 +1,8 @@
 //! The record of a state that lies in pages: `header | has a value (1) | may need reaping (1) | state`.
 //!
-//! A disk keeps its *head*, in which the state lacks its items, and the pages beside it. [`assemble`] makes it whole, and
-//! then it reads like any record. Invariant: pages that do not add up to the hash in their head are never used.
+//! A disk keeps its *head*, in which the state lacks its items, and the pages beside it. The head ends with the time
+//! from which it may need reaping. [`assemble`] makes the record whole, and then it reads like any other.
+//! Invariant: pages that do not add up to the hash in their head are never used.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -36,7 +37,7 @@ pub fn assemble(head: &[u8], pages: &[(PageName, Bytes)]) -> Bytes {
     let mut whole = BytesMut::with_capacity(head.len() + pages.iter().map(|(_, page)| page.len()).sum::<usize>());
     let mut pages = pages.iter().peekable();
     whole.put_slice(start);
-    for writer in writers.chunks(WRITER_BYTES) {
+    for writer in writers.chunks_exact(WRITER_BYTES) {
         whole.put_slice(writer);
         while let Some((_, page)) = pages.next_if(|(name, _)| writer.get(..ACTOR_BYTES) == name.get(..ACTOR_BYTES)) {
             whole.put_slice(page);
@@ -87,9 +88,17 @@ impl PagedHead {
         out.put_u8(VERSION);
         put_header(&mut out, place, pages.hash(), own_epoch);
         out.put_u8((pages.value_count() > 0).into());
-        out.put_u8(pages.reapable_at(GARBAGE_MARKED).is_some().into());
+        let reapable_at = pages.reapable_at(GARBAGE_MARKED);
+        out.put_u8(reapable_at.is_some().into());
         pages.write_head(&mut out);
+        out.put_u64(reapable_at.unwrap_or(u64::MAX));
         out.freeze()
+    }
+
+    /// Until when the record with this head certainly shows something, unless it is evicted.
+    pub(crate) fn shows_until_ms(head: &[u8]) -> u64 {
+        let end = head.get(ACTORS_AT..).unwrap_or_default().chunks_exact(WRITER_BYTES).remainder();
+        end.try_into().map_or(0, u64::from_be_bytes)
     }
 
     /// Errors: it is not what this node wrote there.

@@ -1,6 +1,6 @@
 //! Merges the parts that replicas give for one step of a listing.
 //!
-//! A *stub* has only the hash of a state that shows something for ever. It decides its key if no replica has
+//! A *stub* has only the hash of a state that certainly shows something. It decides its key if no replica has
 //! another state. Otherwise that state may cover the stub's values, and the records must be read.
 //! A key for which any replica gives only a probe is *deferred* to the caller.
 //!

@@ -11,8 +11,9 @@ use crate::base::store::{Entry, Found, Head, Store, StoreError};
 use crate::data::causality::{Context, Patch};
 use crate::data::index::{HEAD_BYTES, position_of, positions, visit};
 use crate::data::part::RECORD_COST;
-use crate::data::record::Stored;
+use crate::data::record::{PagedHead, Stored};
 use crate::data::tree::partition_range;
+use crate::shared::Shared;
 use crate::shared::message::{ListAsk, ListPart, ListedState};
 
 /// How many entries one step passes over, and so how long it keeps the node busy.
@@ -79,10 +80,13 @@ impl Plan {
 }
 
 /// Answers `ask`; `None` if the part would begin with a damaged record.
-pub(crate) fn read_part(store: &dyn Store, ask: &ListAsk, q: u32) -> Result<Option<ListPart>, StoreError> {
-    let Plan { picks, mut end } = Plan::new(store, ask, q);
+pub(crate) fn read_part(store: &dyn Store, shared: &Shared, ask: &ListAsk) -> Result<Option<ListPart>, StoreError> {
+    let Plan { picks, mut end } = Plan::new(store, ask, shared.settings.cluster.partitions);
     let (mut states, mut bytes) = (Vec::new(), 0);
     for Pick { entry, reading, passed } in picks {
+        let is_stub =
+            reading == Reading::Deferred && ask.takes_stubs && shows_until_ms(store, &entry)? > shared.wall_ms();
+        let reading = if is_stub { Reading::Stub } else { reading };
         // The plan could not know which of these have the prefix.
         let is_full = bytes >= ask.bytes_max as usize && passed.is_some();
         match if is_full { None } else { Some(read_state(store, ask, &entry, reading)?) } {
@@ -116,6 +120,15 @@ fn reading(store: &dyn Store, entry: &Entry, ask: &ListAsk) -> Reading {
     } else {
         Reading::KeyFirst
     }
+}
+
+/// Until when a record that lies in pages certainly shows something.
+fn shows_until_ms(store: &dyn Store, entry: &Entry) -> Result<u64, StoreError> {
+    Ok(if let Found::Whole(record) = store.paged(entry.id, false)? {
+        PagedHead::shows_until_ms(&record.head)
+    } else {
+        0
+    })
 }
 
 /// Reads one record, and says whether that took all of it. It counts as absent if its key is not wanted.

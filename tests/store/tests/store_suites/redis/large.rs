@@ -337,3 +337,24 @@ async fn listings_do_not_read_a_key_whole_to_learn_its_type_or_whether_it_has_ex
     })
     .await;
 }
+
+#[tokio::test]
+async fn counting_keys_loads_none_that_has_time_left_and_needs_no_first_owner() {
+    let cluster = start(Shape::of(3).with("--large-cache-bytes", "2MiB")).await;
+    let mut connection = connect(&cluster, 0).await;
+    for key in 0..6 {
+        fill(&mut connection, &format!("SADD set{key}"), "m#", MEMBERS).await;
+        expect(&mut connection, &[(&format!("EXPIRE set{key} 1000"), "1")]).await;
+    }
+    cluster.replicas_identical().await;
+    let passed = passes(&cluster).await;
+    expect(&mut connection, &[("DBSIZE", "6")]).await;
+    assert_eq!(passes(&cluster).await, passed);
+
+    for key in 0..6 {
+        expect(&mut connection, &[(&format!("PEXPIRE set{key} 100"), "1")]).await;
+    }
+    shows(&cluster, 0, "DBSIZE", "0").await;
+    inject(&cluster, "cut", "10m", "{kind: partition, groups: [[n0, n1], [n2]]}").await;
+    expect(&mut connection, &[("DBSIZE", "0")]).await;
+}
