@@ -22,6 +22,10 @@ export const state = {
   inspectedAt: 0,
   /** @type {Problem | null} Why the last look at the key failed. */
   keyProblem: null,
+  /** @type {"large" | "slow" | null} Why the key is not polled. */
+  keyPause: null,
+  /** Whether the person waits for another look at such a key. */
+  isKeyWanted: false,
 
   /** @type {string | null} The node whose details are open. */
   selected: null,

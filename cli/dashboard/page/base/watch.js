@@ -1,12 +1,17 @@
 // Polls the snapshot and the watched key, each about once a second and each on its own.
 // A hidden tab asks nothing. An answer about a key that is no longer watched is dropped.
+// Each owner reads a key whole to show it, so a key that has proved large is inspected again only on demand.
 
 import { NOT_ADMITTED, call } from "./server.js";
 import { change, state } from "./state.js";
 
-/** @import { Subject } from "../api.js" */
+/** @import { Held, Inspection, Subject } from "../api.js" */
 
 const INTERVAL_MS = 1000;
+/** A node lists at most so many entries or writes. It is `ELEMENTS_MAX` of node/wire/src/inspect.rs. */
+export const LISTED_MAX = 200;
+/** An inspection that takes this long has waited for a node. Nodes that are known to be silent are not asked. */
+const SLOW_MS = 700;
 
 const snapshots = poller(askSnapshot);
 const replicas = poller(askReplicas);
@@ -28,10 +33,16 @@ export function refresh() {
   replicas();
 }
 
+/** Inspects the watched key once, even if it is not polled. */
+export function refreshKey() {
+  change({ isKeyWanted: true });
+  replicas();
+}
+
 /** @param {Subject | null} subject */
 export function watchKey(subject) {
   if (JSON.stringify(subject) === JSON.stringify(state.subject)) return;
-  change({ subject, placement: null, inspected: null, keyProblem: null });
+  change({ subject, placement: null, inspected: null, keyProblem: null, keyPause: null, isKeyWanted: false });
   void askPlace();
   replicas();
 }
@@ -58,10 +69,35 @@ async function askPlace() {
 async function askReplicas() {
   const { subject, snapshot } = state;
   if (!subject || state.lost || !snapshot?.ring || !snapshot.cluster.allowsFaults) return;
+  if (state.keyPause && !state.isKeyWanted) return;
+  const askedAt = performance.now();
   const outcome = await call("inspect", subject);
   if (subject !== state.subject) return;
-  if ("problem" in outcome) change({ keyProblem: outcome.problem });
-  else change({ inspected: outcome.ok, inspectedAt: performance.now(), keyProblem: null });
+  if ("problem" in outcome) return change({ keyProblem: outcome.problem, isKeyWanted: false });
+  const inspectedAt = performance.now();
+  const keyPause = pauseAfter(outcome.ok.inspection, inspectedAt - askedAt);
+  change({ inspected: outcome.ok, inspectedAt, keyProblem: null, keyPause, isKeyWanted: false });
+}
+
+/**
+ * Returns the reason not to poll this key, if there is one.
+ * @param {Inspection} inspection
+ * @param {number} tookMs
+ */
+function pauseAfter({ replicas }, tookMs) {
+  if (replicas.some(({ record, hints }) => isLarge(record) || hints.some((hint) => isLarge(hint.state))))
+    return "large";
+  if (replicas.some(({ role, outcome }) => role === "primary" && outcome !== "silent")) return null;
+  // A key can be so large that no owner shows it in time.
+  return state.keyPause ?? (tookMs >= SLOW_MS ? "slow" : null);
+}
+
+/**
+ * `isCut` alone does not say this, because one long value sets it too.
+ * @param {Held | null} held
+ */
+function isLarge(held) {
+  return held != null && held.isCut && Math.max(held.entries.length, held.writes.length) >= LISTED_MAX;
 }
 
 /**

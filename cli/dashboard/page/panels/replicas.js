@@ -3,8 +3,9 @@
 import { byId, h, render } from "../base/dom.js";
 import { age, count, list, sentence } from "../base/format.js";
 import { icon } from "../base/icons.js";
-import { command, data, nodeName, notice, problemNotice, prose } from "../base/pieces.js";
+import { button, command, data, nodeName, notice, problemNotice, prose } from "../base/pieces.js";
 import { state } from "../base/state.js";
+import { refreshKey } from "../base/watch.js";
 import { held, lacking } from "./held.js";
 
 /**
@@ -17,6 +18,10 @@ const FRESH_MS = 5000;
 
 const ROLES = { primary: "owner", joining: "new owner", leaving: "former owner", fallback: "fallback", other: "other" };
 const FAILURES = { silent: "no answer", old: "old release", forbidden: "not allowed", refused: "refused" };
+const PAUSES = {
+  large: "This key is large, so it is not polled.",
+  slow: "No owner answered in time, so this key is not polled.",
+};
 
 /** @type {Record<Inspection["agreement"], [tone: string, icon: IconName, text: string]>} */
 const AGREEMENTS = {
@@ -27,7 +32,7 @@ const AGREEMENTS = {
 
 /** @param {Snapshot} snapshot */
 export function drawReplicas({ cluster }) {
-  const { subject, placement, inspected, keyProblem } = state;
+  const { subject, placement, inspected, keyProblem, keyPause, isKeyWanted } = state;
   if (!subject) {
     const text =
       "Type a key under Requests. The ring then marks its place, and you see here what each node holds of it.";
@@ -52,6 +57,13 @@ export function drawReplicas({ cluster }) {
       ),
       verdict && h(`span.tag.${verdict[0]}`, {}, icon(verdict[1]), verdict[2]),
     ),
+    keyPause &&
+      h(
+        "div.paused",
+        {},
+        h("p.note", {}, PAUSES[keyPause]),
+        button("button.button.small", "Refresh", !isKeyWanted && refreshKey),
+      ),
     keyProblem && !state.lost && problemNotice(keyProblem),
     inspection &&
       h(
