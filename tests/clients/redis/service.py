@@ -1,4 +1,7 @@
-"""Three nodes behind one address, which restart one by one as docs/standalone.md describes."""
+"""Three nodes behind one address, which restart one by one as docs/standalone.md describes.
+
+A test can also kill a node, or cut it off.
+"""
 
 import json
 import os
@@ -10,8 +13,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from uuid import uuid4
 
-from harness import PATIENCE_SECONDS, environment, eventually
+from harness import PATIENCE_SECONDS, environment, eventually, run
 from proxy import Proxy, Store, spreading
 from stores import node_pid, nodes
 
@@ -39,23 +43,38 @@ class Service:
                 restart.result()
                 work()
 
-    def restart(self, port: int) -> None:
+    def restart(self, port: int, by: signal.Signals = signal.SIGTERM) -> None:
         # A node forgets its counts when it stops.
         self.note_refusals()
         before = sum(node["boot"] for node in self.status())
         self.proxy.unready.add(port)
         # `driftkv up` starts it again.
-        os.kill(node_pid(port), signal.SIGTERM)
+        os.kill(node_pid(port), by)
 
         def has_returned() -> bool:
             now = self.status()
-            is_new = sum(node["boot"] for node in now) > before
-            return is_new and len(now) == len(self.ports) and all(map(is_well, now))
+            return sum(node["boot"] for node in now) > before and self.is_healed(now)
 
         eventually(
             f"the node at port {port} has restarted, and has all that it missed", has_returned
         )
         self.proxy.unready.remove(port)
+
+    @contextmanager
+    def cut_off(self, port: int) -> Iterator[None]:
+        """Clients still reach the node. It needs `allowFaults`, and does not wait for healing."""
+        others = [f"demo-{at}" for at in range(len(self.ports))]
+        alone = others.pop(self.ports.index(port))
+        plan = {"for": "10m", "faults": [{"kind": "partition", "groups": [[alone], others]}]}
+        (self.folder / "cut.yaml").write_text(json.dumps(plan))
+        run(["driftkv", "chaos", "apply", "--file=cut.yaml", f"--id={uuid4().hex}"], self.folder)
+        try:
+            yield
+        finally:
+            run(["driftkv", "chaos", "clear"], self.folder)
+
+    def is_healed(self, status: list[dict[str, Any]]) -> bool:
+        return len(status) == len(self.ports) and all(map(is_well, status))
 
     def status(self) -> list[dict[str, Any]]:
         """What each node that answers says about itself."""
@@ -83,9 +102,9 @@ def is_well(node: dict[str, Any]) -> bool:
 
 
 @contextmanager
-def serving_database(folder: Path, allow: list[str]) -> Iterator[Service]:
+def serving_database(folder: Path, allow: list[str], **spec: object) -> Iterator[Service]:
     """Libraries hide errors, so this fails at its end if a node has refused a command."""
-    with nodes(folder, {0: allow}) as ports, spreading(ports) as proxy:
+    with nodes(folder, {0: allow}, **spec) as ports, spreading(ports) as proxy:
         service = Service(folder, ports, proxy)
         try:
             yield service

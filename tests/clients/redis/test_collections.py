@@ -1,11 +1,13 @@
 """Software that needs lists, sorted sets or pub/sub, each as its makers ship it.
 
 Each runs on three nodes behind one address, and goes on while they restart one by one.
+Sidekiq also meets kills and cuts.
 REDIS_JOBS=N gives Sidekiq at least so many jobs, and REDIS_BACKLOG=N lets so many of them wait.
 """
 
 import json
 import os
+import signal
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -22,6 +24,7 @@ from limits import RateLimitItemPerHour, RateLimitItemPerSecond
 from limits.storage import RedisStorage
 from limits.strategies import MovingWindowRateLimiter
 from page import ALLOWANCES
+from producers import producing
 from redis import Redis
 from service import Service, serving_database
 from visits import THREADS, serving, visit
@@ -81,6 +84,56 @@ def test_sidekiq_runs_each_job_exactly_once(service: Service, tmp_path: Path) ->
     with Redis.from_url(service.url) as redis:
         assert redis.exists("queue:default", "queue:urgent", "queue:mail", "schedule", "retry") == 0
         assert redis.get("stat:processed") == b"%d" % sent
+
+
+@pytest.mark.parametrize("quorum", [2, 1])
+def test_sidekiq_runs_each_job_that_was_acknowledged_during_kills_and_cuts(
+    quorum: int, tmp_path: Path
+) -> None:
+    """With quorums of 1, both sides of a cut acknowledge pushes, so their queues must merge."""
+    spec = {"allowFaults": True, "readQuorum": quorum, "writeQuorum": quorum}
+    with serving_database(tmp_path, ALLOWANCES["Sidekiq"], **spec) as service:
+        with producing(service.ports, tmp_path, BACKLOG) as producers:
+            for at, alone in enumerate(service.ports):
+                with service.cut_off(alone):
+                    for port, producer in producers.items():
+                        if port == alone and quorum > 1:
+                            producer.await_failure()
+                        else:
+                            producer.await_successes()
+                # This node has jobs that the other side has missed, and dies as the cut heals.
+                service.restart(service.ports[at - 1], by=signal.SIGKILL)
+                for producer in producers.values():
+                    producer.await_successes()
+        # Order: workers start after the faults, because a pop whose reply is lost takes its job.
+        eventually("the nodes have healed", lambda: service.is_healed(service.status()))
+        acknowledged = {job for it in producers.values() for job in it.acknowledged}
+        runs = run_jobs(acknowledged, service)
+    failed = {job for it in producers.values() for job in it.failed}
+    assert acknowledged <= set(runs) <= acknowledged | failed
+    assert [job for job, times in Counter(runs).items() if times > 1] == []
+    print(f"{len(acknowledged)} jobs were acknowledged, {len(failed)} not, and {len(runs)} ran.")
+
+
+def run_jobs(jobs: set[int], service: Service) -> list[int]:
+    """Runs two Sidekiq workers until these jobs have run. Returns the number of each run's job."""
+    folder, words = service.folder, ["sidekiq", f"--require={HERE / 'apps/sidekiq_jobs.rb'}"]
+    runs, missing, unfinished = folder / "runs", set(jobs), ""
+    runs.touch()
+
+    def has_more_run() -> bool:
+        nonlocal unfinished
+        *lines, unfinished = (unfinished + new_runs.read()).split("\n")
+        missing.difference_update(map(int, lines))
+        return bool(lines)
+
+    with ExitStack() as stack, runs.open() as new_runs:
+        for at in range(2):
+            log = folder / f"sidekiq-{at}.log"
+            stack.enter_context(started(words, folder, log, REDIS_URL=service.url))
+        while missing:
+            eventually(f"the last {len(missing)} jobs ran", has_more_run)
+    return list(map(int, runs.read_text().split()))
 
 
 @pytest.mark.parametrize("software", ["Gitea's queues and cache"])
