@@ -9,7 +9,7 @@ URL = "redis://demo:6379/0"
 
 ALLOWANCES: dict[str, list[str]] = {
     software: re.findall(r"\w+", allow)
-    for software, allow in re.findall(r"(?m)^\| (.+) \| `\[(.*)\]` \|$", TEXT)
+    for software, allow in re.findall(r"(?m)^\| (.+) \| .+ \| `\[(.*)\]` \|$", TEXT)
 }
 
 
