@@ -9,6 +9,7 @@
 //! Not here: whose a connection is (`fairness`), what it may ask (`api`), and how dead connections are found, which is
 //! HTTP/2's keepalive (`server`).
 
+mod coalescer;
 mod connection;
 mod handshake;
 mod probation;

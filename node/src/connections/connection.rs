@@ -12,6 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use super::coalescer::{Coalescer, Writer};
 use super::probation::Probation;
 use super::write_buffer::WriteBuffer;
 use crate::fairness::{Client, Clients};
@@ -53,6 +54,8 @@ pub struct Connection {
     pub(super) is_http1: bool,
     /// Only HTTP/2 has one.
     pub(super) write_buffer: Option<WriteBuffer>,
+    /// Only HTTP/2 on the client port has one.
+    pub(super) coalescer: Option<Coalescer>,
     /// Only HTTP/2 under `Required` has one, until it has a user.
     pub(super) probation: Option<Probation>,
 }
@@ -110,6 +113,7 @@ impl Connection {
                 is_cut: false,
                 is_http1: false,
                 write_buffer: None,
+                coalescer: None,
                 probation: None,
             },
             sender,
@@ -126,12 +130,18 @@ impl Connection {
         if self.is_cut { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 
-    fn writer(&mut self, cx: &mut Context<'_>) -> io::Result<Pin<&mut (dyn AsyncWrite + Unpin)>> {
+    fn writer(&mut self, cx: &mut Context<'_>) -> io::Result<(Writer<'_>, Option<&mut Coalescer>)> {
         self.check_cut(cx)?;
-        Ok(match &mut self.stream {
+        let writer: Writer = match &mut self.stream {
             Stream::Clear(stream) => Pin::new(stream),
             Stream::Tls { stream, .. } => Pin::new(stream),
-        })
+        };
+        Ok((writer, self.coalescer.as_mut()))
+    }
+
+    fn poll_send_held(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let (writer, coalescer) = self.writer(cx)?;
+        coalescer.map_or(Poll::Ready(Ok(())), |coalescer| coalescer.poll_send(cx, writer))
     }
 }
 
@@ -151,7 +161,8 @@ impl Connected for Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.check_cut(cx)?;
+        // A full socket must not keep us from reading.
+        let _ = self.poll_send_held(cx)?;
         let Connection { stream, info, probation, .. } = self.get_mut();
         probation.take_if(|_| info.client.has_user());
         let before = buf.filled().len();
@@ -172,7 +183,10 @@ impl AsyncRead for Connection {
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        self.writer(cx)?.poll_write(cx, buf)
+        match self.writer(cx)? {
+            (writer, Some(coalescer)) => coalescer.poll_write(cx, writer, &[io::IoSlice::new(buf)]),
+            (writer, None) => writer.poll_write(cx, buf),
+        }
     }
 
     fn poll_write_vectored(
@@ -180,7 +194,10 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let polled = self.writer(cx)?.poll_write_vectored(cx, bufs);
+        let polled = match self.writer(cx)? {
+            (writer, Some(coalescer)) => coalescer.poll_write(cx, writer, bufs),
+            (writer, None) => writer.poll_write_vectored(cx, bufs),
+        };
         let Connection { write_buffer, info, .. } = self.get_mut();
         if let Some(buffer) = write_buffer {
             buffer.on_write(&info.client, bufs, if let Poll::Ready(Ok(written)) = polled { written } else { 0 })?;
@@ -194,10 +211,14 @@ impl AsyncWrite for Connection {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.write_buffer.iter_mut().for_each(WriteBuffer::on_flush);
-        self.writer(cx)?.poll_flush(cx)
+        match self.writer(cx)? {
+            (writer, Some(coalescer)) => coalescer.poll_flush(cx, writer),
+            (writer, None) => writer.poll_flush(cx),
+        }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.writer(cx)?.poll_shutdown(cx)
+        ready!(self.poll_send_held(cx))?;
+        self.writer(cx)?.0.poll_shutdown(cx)
     }
 }

@@ -77,6 +77,7 @@ impl Handshaker {
         connection.is_http1 = is_http1;
         let is_required = self.security.as_ref().is_some_and(Security::is_required);
         connection.write_buffer = is_http2.then(Default::default);
+        connection.coalescer = (is_http2 && self.port == PortKind::Client).then(Default::default);
         connection.probation = (is_http2 && is_required).then(Default::default);
         // This runs in a task of its own, because the server may be slow to take the connection,
         // and an eviction waits for the task that we are in. The receiver is gone only when the

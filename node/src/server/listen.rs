@@ -23,6 +23,8 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How many calls one connection may have open at a time. A session allows as many requests in
 /// flight.
 const STREAMS_MAX: u32 = 1_024;
+/// Each frame is a write of its own, and a batch of copies would take many of the usual 16 KiB.
+const PEER_FRAME_BYTES: u32 = 256 << 10;
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Accepts up to `connections_max` connections at a time until `closed`. Then it waits for the open
@@ -42,6 +44,7 @@ where
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .max_concurrent_streams(STREAMS_MAX)
+        .max_frame_size((port == PortKind::Peer).then_some(PEER_FRAME_BYTES))
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES);
     if let Some(http_api) = &http_api {

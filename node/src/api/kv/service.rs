@@ -3,6 +3,7 @@
 //! Not here: what the calls do.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use driftkv_proto::REPLY_BYTES_MAX;
@@ -29,7 +30,8 @@ const EXCHANGE_PATH: &str = "/driftkv.v1.Regions/Exchange";
 /// The service with its limits for messages.
 #[derive(Clone, Debug)]
 pub struct KvService {
-    api: KvApi,
+    /// Each call clones the service.
+    api: Arc<KvApi>,
     generated: Explained<KvServer<Unary>>,
     regions: Option<RegionsServer<RegionApi>>,
 }
@@ -39,7 +41,7 @@ impl KvService {
         let generated = KvServer::new(Unary(api.clone()))
             .max_decoding_message_size(api.request_bytes_max())
             .max_encoding_message_size(REPLY_BYTES_MAX);
-        KvService { generated: Explained::new(generated, api.cluster.limits), api, regions: None }
+        KvService { generated: Explained::new(generated, api.cluster.limits), api: Arc::new(api), regions: None }
     }
 
     /// The same service on a node that other regions can call.
@@ -49,7 +51,7 @@ impl KvService {
 
     /// What serves the calls.
     pub fn into_api(self) -> KvApi {
-        self.api
+        Arc::unwrap_or_clone(self.api)
     }
 
     fn session(&self, mut request: http::Request<Body>) -> http::Response<Body> {
