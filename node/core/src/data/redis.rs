@@ -2,6 +2,7 @@
 //!
 //! - Each item belongs to a `generation` of its key. Concurrent ones form a `life`, which one *expiry entry* ends.
 //! - `view` says what a read shows of a state. `commands` work on a `draft` of that, and `apply` writes their edits.
+//! - `plain` spares the usual string the work of a view.
 //! - A `value` has `fields` under names. Those of a `list` are positions, and the fields of a sorted set are a `score`.
 //! - A `transaction` has the commands for one key. Its coordinator reads R replicas, runs it, and writes once.
 //! - A large key has an `index`, with which a transaction touches only a slice of its state.
@@ -20,6 +21,7 @@ mod index;
 mod life;
 mod list;
 mod pattern;
+mod plain;
 pub(crate) mod reap;
 mod score;
 mod transaction;
@@ -48,6 +50,7 @@ pub use crate::base::frame::Frame;
 pub use crate::base::script::{Interpreter, Interrupt, Invocation, Script};
 use crate::data::causality::{Item, Part, State};
 use generation::Generation;
+use plain::Plain;
 
 /// The answer to a read, from which commands make their replies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,6 +84,9 @@ pub enum Outcome {
 pub fn read(state: &State, is_leader_mode: bool, wall_ms: u64) -> Snapshot {
     if is_leader_mode {
         return whole::read(state, wall_ms);
+    }
+    if let Some(plain) = Plain::of(state) {
+        return plain.read(wall_ms);
     }
     let view = View::of(state, wall_ms);
     Snapshot { version: view.version(), value: view.value, wall_ms }

@@ -5,16 +5,19 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::View;
 use super::decimal::Decimal;
 use super::generation::{Generation, is_fraction};
+use super::{Plain, View};
 use crate::base::id::Incarnation;
 use crate::data::causality::State;
 use crate::data::map::{self, Baselines, checkpoint, expiry, items};
 
 /// From when on a key is worth a round, by the wall clock. The arguments are those of `map::reapable_at`.
 pub(crate) fn reapable_at(state: &State, garbage_max: usize) -> Option<u64> {
-    map::reapable_at(state, garbage_max).or_else(|| expiry(View::lasts_until_ms(state)))
+    match Plain::of(state) {
+        Some(plain) => plain.reapable_at(garbage_max),
+        None => map::reapable_at(state, garbage_max).or_else(|| expiry(View::lasts_until_ms(state))),
+    }
 }
 
 /// When the key has expired, if that is not after `wall_ms`, or 0. The members must agree that it has passed.

@@ -17,7 +17,7 @@ use super::*;
 use crate::base::config::Limits;
 use crate::base::id::{Incarnation, Key, RequestId};
 use crate::data::causality::{Actor, Epoch, HybridClock};
-use crate::data::map::{Author, Entry, ProvisionalClock};
+use crate::data::map::{self, Author, Entry, ProvisionalClock};
 use crate::data::record::{Record, describe};
 
 const LINES: [&str; 35] = [
@@ -173,6 +173,18 @@ proptest! {
     }
 
     #[test]
+    fn the_shortcuts_agree_with_the_view(states in states(), wall_ms in START_MS..1_200) {
+        for state in &states {
+            let view = View::of(state, wall_ms);
+            prop_assert_eq!(read(state, false, wall_ms), Snapshot { version: view.version(), value: view.value, wall_ms });
+            for garbage_max in [1, 2, 32] {
+                let general = map::reapable_at(state, garbage_max).or(map::expiry(View::lasts_until_ms(state)));
+                prop_assert_eq!(reap::reapable_at(state, garbage_max), general);
+            }
+        }
+    }
+
+    #[test]
     fn a_command_that_fails_changes_nothing(states in states(), line in select(&LINES[..]), wall_ms in START_MS..1_200) {
         let ran = write(&states[3], &Transaction::of(step(line)), 7, wall_ms);
         if let (Frame::Error(_), Some(after)) = (&ran.replies[0], &ran.state) {
@@ -264,6 +276,16 @@ fn a_concurrent_delete_that_lowers_a_count_changes_the_version() {
     merged.merge(&two);
     let [before, after] = [two, merged].map(|state| read(&state, false, START_MS));
     assert!(before.value != after.value && before.version != after.version);
+}
+
+#[test]
+fn a_string_that_is_written_again_and_again_takes_the_shortcuts() {
+    for line in ["SET k text", "SET k text PX 500", "INCR k"] {
+        let transaction = Transaction { steps: vec![step(line)], watched: None };
+        let set = |state, ms| write(&state, &transaction, 0, START_MS + ms).state.unwrap();
+        let state = (0..3).fold(State::default(), set);
+        assert!(Plain::of(&state).is_some(), "{line}: {state:?}");
+    }
 }
 
 #[test]

@@ -85,16 +85,7 @@ impl View {
     /// A hash of the dots that show and of the deadline. Writing the same value again gives another one.
     /// The numbers count too, because a baseline changes one without a new dot that shows.
     pub(super) fn version(&self) -> u128 {
-        let Some(value) = &self.value else { return 0 };
-        let mut bytes = BytesMut::with_capacity(8 + 32 * self.shown.len());
-        bytes.put_u64(value.expires_ms.unwrap_or(u64::MAX));
-        for dot in self.shown.keys() {
-            put_actor(&mut bytes, dot.actor);
-            bytes.put_u64(dot.counter);
-        }
-        value.fields.values().filter_map(|field| integer(field)).for_each(|number| bytes.put_i64(number));
-        self.decimals.iter().for_each(|text| super::put_bytes(&mut bytes, text));
-        XxHash3_64::oneshot(&bytes).into()
+        self.value.as_ref().map_or(0, |value| version_of(value, self.shown.keys(), &self.decimals))
     }
 
     /// The entry that ends a generation. It may be that of another one in its life.
@@ -171,6 +162,19 @@ impl View {
         self.shown = candidates.into_iter().filter(shows).map(|it| (it.dot, (it.generation, it.name))).collect();
         fields
     }
+}
+
+/// The [`View::version`] of a value that these dots make.
+pub(super) fn version_of<'a>(value: &Value, shown: impl ExactSizeIterator<Item = &'a Dot>, decimals: &[Bytes]) -> u128 {
+    let mut bytes = BytesMut::with_capacity(8 + 32 * shown.len());
+    bytes.put_u64(value.expires_ms.unwrap_or(u64::MAX));
+    for dot in shown {
+        put_actor(&mut bytes, dot.actor);
+        bytes.put_u64(dot.counter);
+    }
+    value.fields.values().filter_map(|field| integer(field)).for_each(|number| bytes.put_i64(number));
+    decimals.iter().for_each(|text| super::put_bytes(&mut bytes, text));
+    XxHash3_64::oneshot(&bytes).into()
 }
 
 impl Parts {

@@ -158,7 +158,7 @@ proptest! {
         let mut newest_ms = None;
         for (at, ttl_ms) in ttls {
             replicas.elapsed_ms += 1;
-            let lines = ["SADD k z", "HSET k z 1", "GETSET k 1", &format!("PEXPIRE k {ttl_ms}")];
+            let lines = ["SADD k z", "HSET k z 1", "RPUSH k z", "ZINCRBY k 1 z", "GETSET k 1", &format!("PEXPIRE k {ttl_ms}")];
             lines.into_iter().for_each(|line| _ = replicas.run(at, line));
             newest_ms = Some(replicas.now_ms() + ttl_ms);
         }
