@@ -146,6 +146,7 @@ struct Inner {
     hints: Family<Labels<1>, Counter>,
     resolved: Family<Labels<1>, Counter>,
     events: Family<Labels<1>, Counter>,
+    peer_messages: Counter,
     syncs: Counter,
     records: Counter,
     bytes: Counter,
@@ -190,6 +191,7 @@ impl Default for Inner {
             hints: at_zero("result", &["stored", "delivered", "refused", "dropped"]),
             resolved: at_zero("result", &["healed", "merged", "given_up"]),
             events: Family::default(),
+            peer_messages: Counter::default(),
             syncs: Counter::default(),
             records: Counter::default(),
             bytes: Counter::default(),
@@ -220,6 +222,7 @@ impl Default for Inner {
         registry.register("hints", "What became of hints", inner.hints.clone());
         registry.register("damage_resolved", "What became of damaged live records", inner.resolved.clone());
         registry.register("events", "Other things that happened in the protocols", inner.events.clone());
+        registry.register("peer_messages", "Messages sent to other members", inner.peer_messages.clone());
         registry.register("syncs", "Syncs of the disk that had something to write", inner.syncs.clone());
         registry.register("synced_records", "Keys written or deleted by syncs", inner.records.clone());
         let help = "Keys and values written by syncs";
@@ -252,6 +255,11 @@ fn outcome(operation: Operation, quorum: &'static str, result: &'static str) -> 
 }
 
 impl Metrics {
+    /// Counts a message to another member.
+    pub fn sent_to_peer(&self) {
+        self.0.peer_messages.inc();
+    }
+
     /// Records that one stage took this long.
     pub fn stage(&self, stage: Stage, took: Duration) {
         if let Some(histogram) = self.0.stages.get(stage as usize) {

@@ -26,7 +26,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::layout::{Layout, Member};
-use driftkv_core::message::{Class, Envelope, Message, Move, Reap};
+use driftkv_core::message::{BatchAnswer, Class, Envelope, Message, Move, Reap};
 use driftkv_proto::v1::PeerFrame;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
@@ -260,6 +260,10 @@ pub(crate) fn size(envelope: &Envelope) -> usize {
         Message::Replicate(replicate) => replicate.state.len(),
         Message::FetchReply(reply) => reply.state.as_ref().map_or(0, |state| state.len()),
         Message::Forward { put, .. } => put.len(),
+        Message::FetchBatch { questions, .. } => questions.iter().map(|question| question.place.len() + 24).sum(),
+        Message::FetchBatchReply { answers, .. } => {
+            answers.iter().map(|answer| if let BatchAnswer::State(state) = answer { state.len() } else { 8 }).sum()
+        }
         Message::Move(Move::CopyGive { states, dedup_records, .. }) => {
             states.iter().chain(dedup_records).map(|(key, value)| key.len() + value.len()).sum()
         }

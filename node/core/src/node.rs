@@ -3,7 +3,7 @@
 //!
 //! Invariant: an effect that may reveal store data leaves only when the newest commit it could have
 //! seen is synced. That is the commit of its own batch, or an earlier one if the batch wrote
-//! nothing.
+//! nothing. The read of one record waits only for the last change of that record (`Shared::read_gate`).
 //!
 //! Effects that reveal no such data leave at once: SWIM messages, read requests, forwards, deadline
 //! errors, and refusals. So does the `Replicate` of a fresh put by its own coordinator, so that a
@@ -57,7 +57,7 @@ use crate::repair::reclaim::Reclaiming;
 use crate::repair::regions::Regions;
 use crate::serve::admission::DiskAdmission;
 use crate::serve::catch_up::CatchUps;
-use crate::serve::coordinator::{FetchOp, Forwards, PutOp};
+use crate::serve::coordinator::{FetchOp, Forwards, PutOp, ReadBatches};
 use crate::serve::handover::Handover;
 use crate::serve::hedge::Hedge;
 use crate::serve::lead::{self, Lead};
@@ -98,6 +98,7 @@ pub struct Node {
     pub(crate) antientropy: AntiEntropy,
     pub(crate) healing: Healing,
     pub(crate) fetches: BTreeMap<u64, Box<FetchOp>>,
+    pub(crate) read_batches: ReadBatches,
     pub(crate) puts: BTreeMap<u64, Box<PutOp>>,
     pub(crate) forwards: Forwards,
     /// The newest forwards that arrived here, to recognise one that the network doubled.
@@ -148,6 +149,7 @@ impl Node {
             handover: Handover::default(),
             catch_ups: CatchUps::default(),
             fetches: BTreeMap::new(),
+            read_batches: ReadBatches::default(),
             puts: BTreeMap::new(),
             forwards: Forwards::default(),
             forwarded_here: Recent::default(),
@@ -192,6 +194,8 @@ impl Node {
         self.shared.outbox.now = self.shared.now().max(now);
         self.shared.assess_health(self.admission.health());
         self.reaping.begin_batch(&self.shared);
+        self.read_batches.begin_batch(&self.shared);
+        self.covered.do_nodes_repeat = !self.read_batches.is_available;
         for input in inputs {
             self.step(store, input)?;
             for early in self.rebalancing.take_early(&self.shared) {
@@ -207,6 +211,7 @@ impl Node {
         for (origin, merge) in self.regions.take_merges(store, &mut self.shared, &mut self.reaping) {
             self.start_put(store, origin, self.shared.now(), merge)?;
         }
+        self.read_batches.end_batch(&mut self.shared, &self.hedge);
         self.heal(store)?;
         self.regions.end_batch(store, &mut self.shared, &mut self.reaping);
         self.surveys.end_batch(store, &mut self.shared);
@@ -215,15 +220,13 @@ impl Node {
         let commit = store.commit()?;
         self.shared.watch_sync(commit);
         self.reaping.end_batch(&self.shared, commit);
-        for op in std::mem::take(&mut self.shared.opened) {
-            self.set_gate(op, commit);
-            self.local_acks.push_back((commit, op));
+        for (op, gate) in std::mem::take(&mut self.shared.opened) {
+            let gate = gate.unwrap_or(commit);
+            self.set_gate(op, gate);
+            self.local_acks.insert(self.local_acks.partition_point(|(other, _)| *other <= gate), (gate, op));
         }
+        self.count_local_acks();
         let mut leaving = self.release(commit);
-        if commit <= self.shared.outbox.synced {
-            self.count_local_acks();
-            leaving.extend(self.release(commit));
-        }
         self.watches.answer(&self.shared, &mut leaving);
         Ok((leaving, commit))
     }
@@ -389,17 +392,19 @@ impl Node {
 
     /// Returns the new effects that may leave now, and holds back the others.
     fn release(&mut self, newest: CommitNo) -> Vec<Effect> {
-        let mut leaving = Vec::new();
-        for (release, effect) in self.shared.outbox.take() {
+        let (synced, effects) = (self.shared.outbox.synced, self.shared.outbox.take());
+        let mut leaving = Vec::with_capacity(effects.len());
+        for (release, effect) in effects {
             let gate = match release {
-                Release::Now => self.shared.outbox.synced,
+                Release::Now => synced,
                 Release::AfterSync => newest,
+                Release::After(commit) => commit,
             };
             if self.shared.halted.is_some() && !may_leave_halted(&effect) {
                 continue;
             }
             let gate = gate.max(self.shared.boot_commit);
-            if gate <= self.shared.outbox.synced || planted(Bug::EffectBeforeSync) {
+            if gate <= synced || planted(Bug::EffectBeforeSync) {
                 leaving.push(effect);
             } else {
                 self.held.push((gate, effect));

@@ -46,6 +46,7 @@ use bytes::Bytes;
 use crate::base::id::{CommitNo, Incarnation, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
+use crate::base::store::{RecordId, Store};
 use crate::base::time::Time;
 use crate::base::timers::Timers;
 use crate::placement::layout::{Layout, Leader};
@@ -82,8 +83,10 @@ pub(crate) struct Shared {
     pub(crate) ring_version: u64,
     pub(crate) timers: Timers<Operation>,
     /// Operations that read or wrote the store in this batch. They must not answer before the
-    /// commit of the batch is synced.
-    pub(crate) opened: Vec<Operation>,
+    /// commit that they name is synced, or else that of the batch.
+    pub(crate) opened: Vec<(Operation, Option<CommitNo>)>,
+    /// The commit that holds the layout.
+    pub(crate) layout_commit: CommitNo,
     /// The commit that holds the boot count. Nothing leaves before it is synced.
     pub(crate) boot_commit: CommitNo,
     pub(crate) pace: Pace,
@@ -123,6 +126,7 @@ impl Shared {
             ring_version: 0,
             timers: Timers::default(),
             opened: Vec::new(),
+            layout_commit: CommitNo(0),
             boot_commit: CommitNo(u64::MAX),
             pace: Pace::default(),
             large_keys: LargeKeys::default(),
@@ -179,14 +183,21 @@ impl Shared {
 
     /// A number that differs from node to node, from boot to boot, and with `number`.
     pub(crate) fn mixed(&self, number: u64) -> u64 {
-        let bytes = [(self.settings.seed ^ self.me().0).to_be_bytes(), number.to_be_bytes()].concat();
-        twox_hash::XxHash3_64::oneshot(&bytes)
+        let bytes = [self.settings.seed ^ self.me().0, number].map(u64::to_be_bytes);
+        twox_hash::XxHash3_64::oneshot(bytes.as_flattened())
     }
 
     /// Notes that `op` read or wrote the store in this batch. Its answer and its local
     /// acknowledgement then wait for the commit of the batch.
     pub(crate) fn opened_in_batch(&mut self, op: Operation) {
-        self.opened.push(op);
+        self.opened.push((op, None));
+    }
+
+    /// The commit that must be synced before a read may show the record `id`, or that it is absent. The layout counts,
+    /// because it says who owns the record and what of it is evicted.
+    pub(crate) fn read_gate(&self, store: &dyn Store, id: RecordId) -> CommitNo {
+        let record = if planted(Bug::ReadSkipsItsSync) { CommitNo(0) } else { store.last_change(id) };
+        if planted(Bug::ReadSkipsLayoutSync) { record } else { record.max(self.layout_commit) }
     }
 
     /// Whether the commit that an operation read from, or wrote in, is synced. Only then may it

@@ -119,6 +119,11 @@ impl Log {
         }
     }
 
+    /// The commit that has last changed `id`, which may be the open one. It may be 0 once that commit is durable.
+    pub fn last_change(&self, id: Id) -> u64 {
+        self.overlay.get(&id).map_or(0, |newest| newest.commit)
+    }
+
     /// Up to `limit` entries from `first` to `last`, both included. They cost no read.
     pub fn entries(&self, first: Id, last: Id, limit: usize) -> Vec<Entry> {
         if first > last {

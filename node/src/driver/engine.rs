@@ -433,6 +433,7 @@ impl Engine {
         for effect in effects {
             match effect {
                 Effect::Send { to, class, mut envelope } => {
+                    self.metrics.sent_to_peer();
                     self.round_trips.sent(to, &envelope.message, now);
                     if let Some(spans) = &mut self.spans {
                         spans.leaves(to, &mut envelope, now, || self.peers.name(to));

@@ -95,15 +95,15 @@ impl Parking {
         let headroom = store.headroom_for(bytes + bytes / 4);
         // If the disk has refused more, core refuses the writes that do not fit.
         let mut left = if let Headroom::Wanted { reserved } = headroom { reserved } else { u64::MAX };
-        let mut inputs = Vec::with_capacity(ready.len() + 1);
-        for parked in ready {
+        // Inputs are large, and collecting them this way reuses the buffer.
+        let inputs = Vec::from_iter(ready.into_iter().filter_map(|parked| {
             if parked.written_bytes == 0 || (parked.written_bytes <= left && self.writes.is_empty()) {
                 left -= parked.written_bytes;
-                inputs.push(parked.input);
-            } else {
-                self.writes.push_back(parked);
+                return Some(parked.input);
             }
-        }
+            self.writes.push_back(parked);
+            None
+        }));
         self.writes_bytes = self.writes.iter().map(|parked| parked.written_bytes).sum();
         (inputs, headroom)
     }

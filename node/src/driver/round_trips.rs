@@ -37,7 +37,7 @@ impl RoundTrips {
     pub(super) fn sent(&mut self, to: Incarnation, message: &Message, now: Instant) {
         let (op, is_fresh_put) = match message {
             Message::Fetch(fetch) => (fetch.op, false),
-            Message::Forward { op, .. } => (*op, false),
+            Message::Forward { op, .. } | Message::FetchBatch { op, .. } => (*op, false),
             Message::Replicate(replicate) if replicate.purpose == Purpose::Put => {
                 (replicate.op, replicate.hint_for.is_none())
             }
@@ -56,7 +56,9 @@ impl RoundTrips {
     /// that waits, or if it refuses one.
     pub(super) fn answered(&mut self, from: Incarnation, message: &Message, now: Instant) -> Option<Answered> {
         let (op, is_refusal) = match message {
-            Message::ReplicateAck { op, .. } | Message::ForwardReply { op, .. } => (*op, false),
+            Message::ReplicateAck { op, .. }
+            | Message::ForwardReply { op, .. }
+            | Message::FetchBatchReply { op, .. } => (*op, false),
             Message::FetchReply(reply) => (reply.op, false),
             Message::ReplicateRefused { op, .. } | Message::FetchRefused { op, .. } => (*op, true),
             _ => return None,
@@ -85,11 +87,11 @@ mod tests {
     const B: Incarnation = Incarnation(2);
 
     fn forward(op: u64) -> Message {
-        Message::Forward { op, put: bytes::Bytes::new(), remaining_ms: 1 }
+        Message::Forward { op, put: bytes::Bytes::new(), remaining_ms: 1, receiver: 0, digest: None }
     }
 
     fn reply(op: u64) -> Message {
-        Message::ForwardReply { op, outcome: bytes::Bytes::new() }
+        Message::ForwardReply { op, outcome: bytes::Bytes::new(), at: Default::default() }
     }
 
     #[test]

@@ -102,8 +102,9 @@ impl Sync {
     /// Whether a peer's message must stay unanswered, because the running sync is stuck. Peers avoid a node only while it
     /// answers none of these requests. One answer to a probe would bring their puts back here.
     pub(super) fn must_ignore(&self, message: &Message) -> bool {
-        use Message::{FenceAsk, Fetch, Forward, Replicate};
-        let is_request = matches!(message, FenceAsk { .. } | Forward { .. } | Replicate(_) | Fetch(_));
+        use Message::{FenceAsk, Fetch, FetchBatch, Forward, Replicate};
+        let is_request =
+            matches!(message, FenceAsk { .. } | Forward { .. } | Replicate(_) | Fetch(_) | FetchBatch { .. });
         is_request && self.is_running && self.liveness.is_stuck()
     }
 

@@ -272,6 +272,7 @@ impl Pump<'_> {
                         return Err("this node no longer needs it".to_owned());
                     }
                     self.link.state.taken(&taken);
+                    self.out.reserve(count);
                     taken.drain(..).for_each(|envelope| self.meet_faults(envelope));
                 }
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}

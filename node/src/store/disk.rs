@@ -374,6 +374,10 @@ impl Store for DiskStore {
         Ok(CommitNo(self.log.commit()))
     }
 
+    fn last_change(&self, id: RecordId) -> CommitNo {
+        CommitNo(self.log.last_change(log_id(id)))
+    }
+
     fn last_commit(&self) -> CommitNo {
         CommitNo(self.log.last_commit())
     }

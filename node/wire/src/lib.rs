@@ -14,6 +14,7 @@ pub mod inspect;
 pub mod page;
 pub mod regions;
 
+mod digests;
 mod moves;
 mod reap;
 #[cfg(test)]
@@ -131,8 +132,13 @@ fn message_to_wire(message: Message) -> Wire {
         Message::Reap(message) => Wire::Reap(reap::to_wire(message)),
         Message::Relay(relay) => Wire::Relay(regions::relay_to_wire(relay)),
         Message::Move(message) => Wire::Move(moves::to_wire(message)),
-        Message::Forward { op, put, remaining_ms } => Wire::Forward(v1::Forward { op, put, remaining_ms }),
-        Message::ForwardReply { op, outcome } => Wire::ForwardReply(v1::ForwardReply { op, outcome }),
+        Message::Forward { op, put, remaining_ms, receiver, digest } => {
+            let (digest, digest_after) = digest.map_or((None, 0), |it| (Some(it.digest), it.after.0));
+            Wire::Forward(v1::Forward { op, put, remaining_ms, receiver, digest, digest_after })
+        }
+        Message::ForwardReply { op, outcome, at } => Wire::ForwardReply(v1::ForwardReply { op, outcome, at: at.0 }),
+        Message::FetchBatch { op, questions } => Wire::FetchBatch(digests::questions_to_wire(op, questions)),
+        Message::FetchBatchReply { op, answers } => Wire::FetchBatchReply(digests::answers_to_wire(op, answers)),
         Message::Replicate(replicate) => Wire::Replicate(replicate_to_wire(replicate)),
         Message::ReplicateAck { op, state_hash } => Wire::ReplicateAck(v1::ReplicateAck { op, state_hash }),
         Message::ReplicateRefused { op, reason } => {
@@ -145,14 +151,7 @@ fn message_to_wire(message: Message) -> Wire {
             })
         }
         Message::Fetch(fetch) => Wire::Fetch(fetch_to_wire(fetch)),
-        Message::FetchReply(reply) => Wire::FetchReply(v1::FetchReply {
-            op: reply.op,
-            is_same: reply.state.is_none(),
-            state: reply.state.unwrap_or_default(),
-            was_applied: reply.was_applied,
-            as_fallback: reply.as_fallback,
-            applied: reply.applied,
-        }),
+        Message::FetchReply(reply) => Wire::FetchReply(fetch_reply_to_wire(reply)),
         Message::FetchRefused { op, reason } => Wire::FetchRefused(v1::FetchRefused {
             op,
             reason: refusal_number(reason),
@@ -226,8 +225,10 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
         Wire::Reap(m) => Message::Reap(reap::from_wire(m)?),
         Wire::Relay(m) => Message::Relay(regions::relay_from_wire(m)?),
         Wire::Move(m) => Message::Move(moves::from_wire(m)?),
-        Wire::Forward(m) => Message::Forward { op: m.op, put: m.put, remaining_ms: m.remaining_ms },
-        Wire::ForwardReply(m) => Message::ForwardReply { op: m.op, outcome: m.outcome },
+        Wire::Forward(m) => digests::forward_from_wire(m),
+        Wire::ForwardReply(m) => Message::ForwardReply { op: m.op, outcome: m.outcome, at: Time(m.at) },
+        Wire::FetchBatch(m) => digests::questions_from_wire(m)?,
+        Wire::FetchBatchReply(m) => digests::answers_from_wire(m),
         Wire::Replicate(m) => Message::Replicate(replicate_from_wire(m)?),
         Wire::ReplicateAck(m) => Message::ReplicateAck { op: m.op, state_hash: m.state_hash },
         Wire::ReplicateRefused(m) if m.is_index_full => {
@@ -282,6 +283,10 @@ fn tree_leaves(m: v1::TreeLeaves) -> Result<Message, Malformed> {
     }
     let leaves = m.index.into_iter().zip(m.leaf).collect();
     Ok(Message::TreeLeaves { partition: PartitionId(m.partition), round: m.round, leaves })
+}
+
+fn fetch_reply_to_wire(FetchReply { op, state, was_applied, as_fallback, applied }: FetchReply) -> v1::FetchReply {
+    v1::FetchReply { op, is_same: state.is_none(), state: state.unwrap_or_default(), was_applied, as_fallback, applied }
 }
 
 fn replicate_to_wire(m: Replicate) -> v1::Replicate {

@@ -12,10 +12,12 @@ use driftkv_core::effect::Filter;
 use driftkv_core::effect::{Health, HealthReport};
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
 use driftkv_core::map::NameRange;
+use driftkv_core::message::{BatchAnswer, BatchQuestion, ForwardDigest};
 use driftkv_core::message::{
     BootMark, Envelope, Fetch, FetchReply, Message, PauseReport, Purpose, Refusal, Replicate, Trace,
 };
 use driftkv_core::message::{Candidate, ListAsk, ListPart, ListedState, Mark, Move, Reap, Wanted, Witness};
+use driftkv_core::time::Time;
 use driftkv_proto::v1;
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 use prost::Message as _;
@@ -120,8 +122,8 @@ fn small() -> impl Strategy<Value = Message> {
         bytes().prop_map(Message::Swim),
         Just(Message::LayoutAsk),
         bytes().prop_map(Message::LayoutGive),
-        (op(), bytes(), any::<u32>()).prop_map(|(op, put, remaining_ms)| Message::Forward { op, put, remaining_ms }),
-        (op(), bytes()).prop_map(|(op, outcome)| Message::ForwardReply { op, outcome }),
+        with_digests(),
+        (op(), bytes(), op()).prop_map(|(op, outcome, at)| Message::ForwardReply { op, outcome, at: Time(at) }),
         (op(), op()).prop_map(|(op, state_hash)| Message::ReplicateAck { op, state_hash }),
         (op(), prop_oneof![refusal(), Just(Refusal::IndexFull), Just(Refusal::Damaged)])
             .prop_map(|(op, reason)| Message::ReplicateRefused { op, reason }),
@@ -315,4 +317,28 @@ fn unknown_numbers_and_wrong_lengths_are_refused() {
         refused(Wire::Fetch(v1::Fetch { request_id: vec![7; length].into(), ..Default::default() }));
     }
     refused(Wire::TreeLeaves(v1::TreeLeaves { index: vec![1, 2], leaf: vec![3], ..Default::default() }));
+}
+
+fn with_digests() -> impl Strategy<Value = Message> {
+    let question = (bytes(), any::<(Option<u128>, bool)>()).prop_map(|(place, (id, wants_state))| BatchQuestion {
+        place,
+        request: id.map(RequestId),
+        wants_state,
+    });
+    let answer = prop_oneof![
+        (0..3u64).prop_map(BatchAnswer::Digest),
+        bytes().prop_map(BatchAnswer::State),
+        Just(BatchAnswer::Large),
+        Just(BatchAnswer::Declined),
+    ];
+    let digest = proptest::option::of(
+        (0..3u64, any::<u64>()).prop_map(|(digest, at)| ForwardDigest { digest, after: Time(at) }),
+    );
+    let forward =
+        |(put, (op, remaining_ms, receiver), digest)| Message::Forward { op, put, remaining_ms, receiver, digest };
+    prop_oneof![
+        proptest::collection::vec(question, 0..4).prop_map(|questions| Message::FetchBatch { op: 7, questions }),
+        proptest::collection::vec(answer, 0..4).prop_map(|answers| Message::FetchBatchReply { op: 7, answers }),
+        (bytes(), any::<(u64, u32, u64)>(), digest).prop_map(forward),
+    ]
 }

@@ -5883,7 +5883,7 @@ pub struct Envelope {
     pub health_changes: u64,
     #[prost(
         oneof = "envelope::Message",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 50"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 50, 51, 52"
     )]
     pub message: ::core::option::Option<envelope::Message>,
 }
@@ -5959,6 +5959,10 @@ pub mod envelope {
         Relay(super::Relay),
         #[prost(message, tag = "50")]
         Survey(super::Survey),
+        #[prost(message, tag = "51")]
+        FetchBatch(super::FetchBatch),
+        #[prost(message, tag = "52")]
+        FetchBatchReply(super::FetchBatchReply),
     }
 }
 /// Tells a member of level 6 or more what the sender has learned about releases and regions.
@@ -6295,6 +6299,15 @@ pub struct Forward {
     pub put: ::prost::bytes::Bytes,
     #[prost(uint32, tag = "3")]
     pub remaining_ms: u32,
+    /// the nonce of the only process that may run it; 0: any
+    #[prost(fixed64, tag = "4")]
+    pub receiver: u64,
+    /// the item hash of the sender's record, if that is an owner
+    #[prost(fixed64, optional, tag = "5")]
+    pub digest: ::core::option::Option<u64>,
+    /// the sender looked after this time of the receiver
+    #[prost(uint64, tag = "6")]
+    pub digest_after: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForwardReply {
@@ -6303,6 +6316,9 @@ pub struct ForwardReply {
     /// core's own versioned encoding
     #[prost(bytes = "bytes", tag = "2")]
     pub outcome: ::prost::bytes::Bytes,
+    /// the time of the sender, in milliseconds on a clock of its process
+    #[prost(uint64, tag = "3")]
+    pub at: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replicate {
@@ -6411,6 +6427,52 @@ pub struct FetchReply {
     /// what is known of that put, in core's own versioned encoding
     #[prost(bytes = "bytes", tag = "6")]
     pub applied: ::prost::bytes::Bytes,
+}
+/// The reads of one batch.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FetchBatch {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub questions: ::prost::alloc::vec::Vec<BatchQuestion>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BatchQuestion {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub storage_key: ::prost::bytes::Bytes,
+    /// a receiver that may remember this put declines
+    #[prost(bytes = "bytes", tag = "2")]
+    pub request_id: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "3")]
+    pub wants_state: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FetchBatchReply {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    /// in the order of the questions; missing ones are declined
+    #[prost(message, repeated, tag = "2")]
+    pub answers: ::prost::alloc::vec::Vec<BatchAnswer>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BatchAnswer {
+    /// Unset: declined, so the key needs a Fetch.
+    #[prost(oneof = "batch_answer::Kind", tags = "1, 2, 3")]
+    pub kind: ::core::option::Option<batch_answer::Kind>,
+}
+/// Nested message and enum types in `BatchAnswer`.
+pub mod batch_answer {
+    /// Unset: declined, so the key needs a Fetch.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        /// the item hash of the record; 0: the key is absent
+        #[prost(fixed64, tag = "1")]
+        Digest(u64),
+        #[prost(bytes, tag = "2")]
+        State(::prost::bytes::Bytes),
+        #[prost(bool, tag = "3")]
+        IsLarge(bool),
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchRefused {

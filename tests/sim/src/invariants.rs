@@ -253,7 +253,7 @@ impl Judge {
         if !self.judges_puts {
             return;
         }
-        self.quorums.sends(from, message);
+        self.quorums.sends(from, to, message);
         let broken = self.forwards.sends(from, to, message);
         self.all(Invariant::ForwardedOnce, broken);
         if let Message::Replicate(replicate) = message {

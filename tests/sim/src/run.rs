@@ -24,6 +24,7 @@ mod backup;
 mod churn;
 mod clients;
 mod converge;
+pub mod costs;
 mod damage;
 mod faults;
 mod forger;

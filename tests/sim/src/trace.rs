@@ -9,7 +9,7 @@ use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::{Layout, Slot};
 use driftkv_core::map::Slice;
 use driftkv_core::map::{Change, Content, Edit, Entry, Update};
-use driftkv_core::message::{Message, Move, Replicate};
+use driftkv_core::message::{BatchAnswer, Message, Move, Replicate};
 use driftkv_core::redis::{Step, Transaction};
 use driftkv_core::time::Time;
 use driftkv_core::{decode_forwarded_outcome, decode_forwarded_put};
@@ -238,11 +238,21 @@ pub fn message(message: &Message) -> String {
             let shown = r.state.as_ref().map_or_else(|| "the same".to_owned(), state_of);
             format!("FetchReply {} {shown} applied {} fallback {}", short(r.op), r.was_applied, r.as_fallback)
         }
+        Message::FetchBatch { op, questions } => {
+            let keys = questions.iter().filter_map(|question| driftkv_core::id::Key::from_storage_key(&question.place));
+            format!("FetchBatch {} {}", short(*op), Vec::from_iter(keys.map(|key| text(key.key()))).join(" "))
+        }
+        Message::FetchBatchReply { op, answers } => {
+            let one = |it: &BatchAnswer| {
+                if let BatchAnswer::State(state) = it { state_of(state) } else { format!("{it:x?}") }
+            };
+            format!("FetchBatchReply {} {}", short(*op), Vec::from_iter(answers.iter().map(one)).join(" "))
+        }
         Message::Forward { op, put, .. } => {
             let put = decode_forwarded_put(put.clone()).map(|put| request(&Request::Put(put)));
             format!("Forward {} {}", short(*op), put.unwrap_or_else(|e| e.to_string()))
         }
-        Message::ForwardReply { op, outcome: bytes } => {
+        Message::ForwardReply { op, outcome: bytes, .. } => {
             let heard = decode_forwarded_outcome(bytes.clone()).map(|heard| outcome(&heard));
             format!("ForwardReply {} {}", short(*op), heard.unwrap_or_else(|e| e.to_string()))
         }

@@ -5,6 +5,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
+use driftkv_sim::run::costs::{Kind, Set, measure};
 use driftkv_sim::run::{Counts, Mode, Options, check, run, scenes};
 
 fn percent() -> u64 {
@@ -182,4 +183,30 @@ fn clients_get_work_done() {
     let mut all = Counts::default();
     (0..40).for_each(|seed| all.add(run(seed, Options::default()).counts));
     assert!(all.puts > 1_000 && all.acknowledged * 2 > all.puts && all.gets > 500 && all.layouts > 10, "{all:?}");
+}
+
+/// Raise a bound only for a reason, because each message and read costs every user. `--no-capture` shows the counts.
+#[test]
+fn each_kind_of_request_keeps_to_its_messages_and_record_reads() {
+    let bounds = [
+        (Set::Usual, Kind::Get, 0.5, 1.1),
+        (Set::Usual, Kind::MapGet, 0.5, 1.1),
+        (Set::Usual, Kind::RedisGet, 0.5, 1.1),
+        (Set::Usual, Kind::Put, 4.4, 3.1),
+        (Set::Usual, Kind::Overwrite, 4.4, 3.1),
+        (Set::Usual, Kind::MapUpdate, 4.4, 3.1),
+        (Set::Usual, Kind::Redis("SET s"), 4.4, 3.1),
+        (Set::Usual, Kind::Redis("INCRBY 1"), 5.7, 3.1),
+        (Set::PlainFive, Kind::Get, 0.9, 1.1),
+        (Set::PlainFive, Kind::Put, 5.2, 3.1),
+        (Set::PlainFive, Kind::Overwrite, 5.7, 3.1),
+        (Set::Led, Kind::Get, 5.7, 2.1),
+        (Set::Led, Kind::Overwrite, 5.7, 3.1),
+    ];
+    let exceeded = Vec::from_iter(bounds.into_iter().filter(|(set, kind, messages, records_read)| {
+        let cost = measure(*kind, *set);
+        println!("{set:?} {kind:?}: {cost:.2?}");
+        !cost.is_ok_and(|cost| cost.messages <= *messages && (1.0..=*records_read).contains(&cost.records_read))
+    }));
+    assert!(exceeded.is_empty(), "{exceeded:?}");
 }

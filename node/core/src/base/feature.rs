@@ -55,6 +55,8 @@ pub enum Feature {
     Collections,
     /// The mark of large states, their pages and their patches.
     LargeKeys,
+    /// The reads of a batch as one operation, and forwards that name their receiver's process.
+    BatchedReads,
 }
 
 impl Feature {
@@ -71,7 +73,7 @@ impl Feature {
             | Feature::Redis
             | Feature::Regions
             | Feature::ClockTicks => 5,
-            Feature::Surveys | Feature::Refills => 6,
+            Feature::Surveys | Feature::Refills | Feature::BatchedReads => 6,
             Feature::JointExpiry | Feature::FloatCounts | Feature::MemoryUsage | Feature::Collections => 6,
             Feature::Eviction | Feature::Reclaiming | Feature::ScriptMessages | Feature::LargeKeys => 6,
         }

@@ -373,6 +373,18 @@ pub enum Bug {
     ReclaimsWithoutRead, // An owner covers what has expired in its own record.
     ReclaimsWithoutNeed, // Expired values are covered although there is room.
     HealingDropsReceipts, // A healed record lacks writers whose reaping this node has not recorded.
+    ReadSkipsItsSync, // A read shows a record whose last change is not synced.
+    ReadSkipsLayoutSync, // A read is answered under a layout that is not synced.
+    DigestsNotCompared, // A batched read counts an owner that has another state.
+    DigestOfOtherLayout, // A node gives digests although it has another layout than the question.
+    BatchOutlivesItsRow, // A batched read ends although its partition has taken a step.
+    BatchMissesOwnWrite, // A put runs on the record that it has read, although that has changed since.
+    BatchIgnoresDedupRecords, // An owner gives its digest although it remembers the put.
+    BatchIsNotRunning, // A handover does not wait for the transactions in batched reads.
+    BatchIsNotBusy, // A key is granted for reaping while a batched read holds its record.
+    JoinsEarlierRead, // A transaction joins a read whose questions have left.
+    DigestFromBeforeHandover, // The digest in a forward counts, however old it is.
+    ForwardOutlivesRestart, // A forward runs in another process than the one that it was sent to.
     LevelNotRecorded, // A state that 0.4.0 would destroy is stored under a layout that it can read.
 }
 

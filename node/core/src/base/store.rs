@@ -184,6 +184,9 @@ pub trait Store {
     fn commit(&mut self) -> Result<CommitNo, StoreError>;
     /// The number of the newest commit, durable or not.
     fn last_commit(&self) -> CommitNo;
+    /// The commit that has last written or deleted the record `id`, which may be that of the current batch. It may be 0
+    /// once that commit is durable.
+    fn last_change(&self, id: RecordId) -> CommitNo;
 }
 
 /// The smallest key that is larger than `key`.

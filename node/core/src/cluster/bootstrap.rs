@@ -9,6 +9,7 @@ mod adopt;
 
 use bytes::Bytes;
 
+use crate::base::id::CommitNo;
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
@@ -66,6 +67,7 @@ impl Node {
             kept.into_iter().skip(1).take(spare).for_each(|(key, _)| store.delete(Space::Meta, key));
         }
         store.put(Space::Meta, Bytes::from_static(LAYOUT), layout.encode());
+        self.shared.layout_commit = CommitNo(store.last_commit().0 + 1);
         Ok(())
     }
 

@@ -9,8 +9,7 @@ use crate::cluster::rebalancing;
 use crate::data::causality::Patch;
 use crate::data::index::position_of;
 use crate::repair::healing::partition_at;
-use crate::serve::coordinator::ordered_partitions;
-use crate::serve::replica::replica;
+use crate::serve::replica::{answer_batch, replica};
 use crate::shared::effect::Event;
 use crate::shared::message::{Envelope, Message, Move, Witness};
 use crate::shared::outbox::Release;
@@ -90,7 +89,20 @@ impl Node {
             Message::Outvoted { version, ballot, promised } => changes.on_outvoted(shared, version, ballot, promised),
             _ if self.shared.layout.is_none() => self.shared.outbox.send(Release::Now, from, Message::LayoutAsk),
             // Answers are never refused, because they say what was done under the row of the question.
-            Message::ForwardReply { op, outcome } => self.on_forward_reply(from, op, outcome),
+            Message::ForwardReply { op, outcome, at } => {
+                self.forwards.hear_clock(from, sender.nonce, at);
+                self.on_forward_reply(from, op, outcome);
+            }
+            Message::FetchBatchReply { op, answers } => {
+                let decided = self.read_batches.on_answers((&mut self.shared, &mut self.hedge), (from, op), answers);
+                self.end_batched(store, decided)?
+            }
+            Message::FetchBatch { op, questions } => {
+                answer_batch(store, (&mut self.shared, &self.covered), (from, envelope.layout_version), op, &questions)?
+            }
+            // An earlier process may have run it, so even a refusal could be wrong.
+            Message::Forward { receiver: nonce @ 1.., .. }
+                if nonce != self.process().nonce && !planted(Bug::ForwardOutlivesRestart) => {}
             Message::ReplicateAck { op, state_hash } => self.on_replicate_ack(store, from, op, state_hash)?,
             Message::FetchReply(reply) => self.on_fetch_reply(store, from, reply)?,
             Message::ReplicateRefused { op, reason } | Message::FetchRefused { op, reason } => {
@@ -101,8 +113,7 @@ impl Node {
             }
             Message::Notify(key) => self.watches.on_notification(self.shared.now(), &key),
             Message::Handover(note) => {
-                let (running, is_forwarding) =
-                    (ordered_partitions(&self.puts, &self.fetches), self.forwards.waits_for(from));
+                let (running, is_forwarding) = (self.ordered_partitions().into_iter(), self.forwards.waits_for(from));
                 self.handover.on_message(
                     &mut self.shared,
                     (from, envelope.layout_version, note),
@@ -118,7 +129,9 @@ impl Node {
             // Order: this check comes before the requests, which assume that both sides go by the same
             // row. Otherwise a node that does not own the key could be counted as an owner.
             message if !is_same_row => self.on_other_row(store, from, at, Envelope { message, ..envelope })?,
-            Message::Forward { op, put, remaining_ms } => self.on_forward(store, from, at, op, put, remaining_ms)?,
+            Message::Forward { op, put, remaining_ms, digest, .. } => {
+                self.on_forward(store, from, at, op, (put, digest), remaining_ms)?
+            }
             Message::LeadAsk { at, roots } => self.on_lead_ask(from, at, &roots),
             Message::LeadTake => self.on_lead_take(store),
             Message::Replicate(copy) if Patch::is_one(&copy.state) => {

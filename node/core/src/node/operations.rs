@@ -25,6 +25,10 @@ impl Node {
         match op.owner {
             Owner::Put => self.on_put_timer(store, op.number)?,
             Owner::Fetch => self.on_fetch_timer(store, op.number)?,
+            Owner::ReadBatch => {
+                let late = self.read_batches.on_timer(self.shared.now(), op.number);
+                self.end_batched(store, late)?
+            }
             Owner::Lead => self.lead.on_timer(&mut replica!(self, store), op.number)?,
             Owner::Forward => self.on_forward_timer(op.number),
             Owner::CatchUp => self.catch_ups.on_timer(&mut self.shared, op.number),
@@ -65,6 +69,7 @@ impl Node {
             | Owner::Copy
             | Owner::Healing
             | Owner::Comparison
+            | Owner::ReadBatch
             | Owner::Round
             | Owner::Region => {}
         }
@@ -85,6 +90,7 @@ impl Node {
             | Owner::Copy
             | Owner::Healing
             | Owner::Comparison
+            | Owner::ReadBatch
             | Owner::Round
             | Owner::Region => {}
         }
@@ -103,7 +109,9 @@ impl Node {
             Owner::Healing => self.healing.has(op),
             Owner::CatchUp => self.catch_ups.has(op),
             // These get their answers in messages of their own.
-            Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress | Owner::Region => false,
+            Owner::Comparison | Owner::ReadBatch | Owner::Round | Owner::Change | Owner::Progress | Owner::Region => {
+                false
+            }
         })
     }
 
@@ -126,6 +134,7 @@ impl Node {
             | Owner::Copy
             | Owner::Healing
             | Owner::Comparison
+            | Owner::ReadBatch
             | Owner::Round
             | Owner::Change
             | Owner::Progress
@@ -152,6 +161,7 @@ impl Node {
             | Owner::Copy
             | Owner::Healing
             | Owner::Comparison
+            | Owner::ReadBatch
             | Owner::Round
             | Owner::Change
             | Owner::Progress
@@ -190,6 +200,7 @@ impl Node {
             | Owner::Copy
             | Owner::Healing
             | Owner::Comparison
+            | Owner::ReadBatch
             | Owner::Round
             | Owner::Change
             | Owner::Progress
@@ -211,7 +222,13 @@ impl Node {
             Owner::Handoff => return self.hints.on_refused(op),
             Owner::Healing => self.healing.pending_question(op, to),
             Owner::CatchUp => self.catch_ups.pending_question(op),
-            Owner::Copy | Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress | Owner::Region => None,
+            Owner::Copy
+            | Owner::Comparison
+            | Owner::ReadBatch
+            | Owner::Round
+            | Owner::Change
+            | Owner::Progress
+            | Owner::Region => None,
         };
         if let Some(request) = request {
             self.shared.outbox.send(Release::AfterSync, to, request);

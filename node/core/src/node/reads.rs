@@ -9,15 +9,17 @@ use bytes::Bytes;
 use super::Node;
 use super::preload::{Need, Preload, need_of};
 use crate::base::id::Key;
+use crate::base::settings::Settings;
 use crate::base::store::{Pair, RecordId, Store};
 use crate::data::index::{position_of, walk};
 use crate::data::part::{DEDUP_RECORDS, key_in};
 use crate::data::record::is_indexed;
 use crate::repair::antientropy::Needs;
+use crate::repair::hints::Hints;
 use crate::serve::admission::WRITE_BYTES;
 use crate::serve::listing::first_question;
 use crate::serve::listing::source::{Plan, Reading};
-use crate::serve::replica::request_to_find;
+use crate::serve::replica::{records_to_show, request_to_find};
 use crate::shared::effect::{AdminRequest, Filter, Get, Input, Put, RegionInput, Request};
 use crate::shared::forwarded::{decode_forwarded_put, decode_get};
 use crate::shared::message::{ListAsk, Message, Move, Reap, RegionCall, RegionRequest};
@@ -68,16 +70,20 @@ impl Node {
     }
 
     fn records_read_by(&self, input: &Input, store: &dyn Store) -> Reads {
+        let (settings, hints) = (&self.shared.settings, &self.hints);
         match input {
+            Input::Client { request: Request::Put(put), .. } if self.handover.runs_elsewhere(&self.shared, put) => {
+                Reads::default()
+            }
             Input::Client { request: Request::Get(Get { key, .. }) | Request::Put(Put { key, .. }), .. }
-            | Input::Admin { request: AdminRequest::Inspect(key), .. } => self.reads_of_keys(store, [key]),
+            | Input::Admin { request: AdminRequest::Inspect(key), .. } => reads_of_keys(store, hints, [key]),
             Input::Admin { request: AdminRequest::Peek(keys), .. } => {
-                Reads { is_scan: true, ..self.reads_of_keys(store, keys) }
+                Reads { is_scan: true, ..reads_of_keys(store, hints, keys) }
             }
             Input::Admin { request: AdminRequest::List(list), .. } => {
                 let ask = first_question(&self.shared, list);
                 let is_asked = list.is_local || self.shared.is_primary(ask.partition, self.shared.me());
-                if is_asked { self.reads_of_part(store, ask) } else { Reads { is_scan: true, ..Reads::default() } }
+                if is_asked { reads_of_part(store, settings, ask) } else { Reads { is_scan: true, ..Reads::default() } }
             }
             Input::Peer { envelope, .. } => self.reads_of_message(&envelope.message, store),
             _ => Reads::default(),
@@ -85,67 +91,68 @@ impl Node {
     }
 
     fn reads_of_message(&self, message: &Message, store: &dyn Store) -> Reads {
+        let (settings, hints) = (&self.shared.settings, &self.hints);
         match message {
-            Message::Replicate(replicate) => self.reads_of_keys(store, [&replicate.key]),
+            Message::Replicate(replicate) => reads_of_keys(store, hints, [&replicate.key]),
             Message::Fetch(fetch) => {
                 let is_answered = request_to_find(&self.covered, fetch).is_none()
                     && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash);
-                self.reads_of_keys(store, (!is_answered).then_some(&fetch.key))
+                reads_of_keys(store, hints, (!is_answered).then_some(&fetch.key))
+            }
+            Message::FetchBatch { questions, .. } => {
+                Reads { records: records_to_show(store, questions), ..Reads::default() }
             }
             Message::Forward { put, .. } => {
                 let key =
                     decode_get(put).map(|get| get.key).or_else(|| Some(decode_forwarded_put(put.clone()).ok()?.key));
-                self.reads_of_keys(store, &key)
+                reads_of_keys(store, hints, &key)
             }
-            Message::Move(Move::ListAsk(ask)) => self.reads_of_part(store, ListAsk::clone(ask)),
+            Message::Move(Move::ListAsk(ask)) => reads_of_part(store, settings, ListAsk::clone(ask)),
             Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max })
                 if cursor.first() != Some(&DEDUP_RECORDS) =>
             {
                 let (from, filter) = (key_in(cursor).unwrap_or_default(), Filter::default());
                 let (op, partition, bytes_max) = (*op, *partition, *bytes_max);
-                self.reads_of_part(store, ListAsk { op, partition, from, bytes_max, filter, takes_stubs: false })
+                reads_of_part(store, settings, ListAsk { op, partition, from, bytes_max, filter, takes_stubs: false })
             }
             Message::Move(Move::HealAsk { from, .. }) => {
                 let entries = walk(store, position_of(from)..=position_of(from)).filter(|entry| !entry.is_damaged);
                 Reads { records: entries.map(|entry| entry.id).collect(), ..Reads::default() }
             }
             Message::Reap(Reap::Ask { keys, .. } | Reap::Drop(keys)) => {
-                self.reads_of_keys(store, keys.iter().map(|candidate| &candidate.key))
+                reads_of_keys(store, hints, keys.iter().map(|candidate| &candidate.key))
             }
-            _ => match self.antientropy.needs(store, self.shared.settings.cluster.partitions, message) {
+            _ => match self.antientropy.needs(store, settings.cluster.partitions, message) {
                 Some(Needs::Heads(heads)) => Reads { heads, is_scan: true, ..Reads::default() },
                 Some(Needs::Records(records)) => Reads { records, is_scan: true, ..Reads::default() },
                 None => Reads::default(),
             },
         }
     }
+}
 
-    fn reads_of_keys<'a>(&self, store: &dyn Store, keys: impl IntoIterator<Item = &'a Key>) -> Reads {
-        let mut reads = Reads::default();
-        for key in keys {
-            let entry = store.entry(store.id_of(&key.storage_key()));
-            reads.records.extend(entry.filter(|entry| !entry.is_damaged).map(|entry| entry.id));
-            reads.hints.extend(self.hints.places(key));
-        }
-        reads
+fn reads_of_keys<'a>(store: &dyn Store, hints: &Hints, keys: impl IntoIterator<Item = &'a Key>) -> Reads {
+    let mut reads = Reads::default();
+    for key in keys {
+        let entry = store.entry(store.id_of(&key.storage_key()));
+        reads.records.extend(entry.filter(|entry| !entry.is_damaged).map(|entry| entry.id));
+        reads.hints.extend(hints.places(key));
     }
+    reads
+}
 
-    fn reads_of_part(&self, store: &dyn Store, ask: ListAsk) -> Reads {
-        let settings = &self.shared.settings;
-        let ask = ListAsk { bytes_max: ask.bytes_max.min(settings.part_bytes), ..ask };
-        let (mut reads, mut records) = (Reads { is_scan: true, ..Reads::default() }, Vec::new());
-        for pick in
-            Plan::new(store, &ask, settings.cluster.partitions).picks.iter().filter(|pick| !pick.entry.is_damaged)
-        {
-            match pick.reading {
-                Reading::Whole => reads.records.push(pick.entry.id),
-                Reading::Stub | Reading::Deferred | Reading::KeyFirst => reads.heads.push(pick.entry.id),
-            }
-            records.extend((pick.reading == Reading::KeyFirst).then_some(pick.entry.id));
+fn reads_of_part(store: &dyn Store, settings: &Settings, ask: ListAsk) -> Reads {
+    let ask = ListAsk { bytes_max: ask.bytes_max.min(settings.part_bytes), ..ask };
+    let (mut reads, mut records) = (Reads { is_scan: true, ..Reads::default() }, Vec::new());
+    for pick in Plan::new(store, &ask, settings.cluster.partitions).picks.iter().filter(|pick| !pick.entry.is_damaged) {
+        match pick.reading {
+            Reading::Whole => reads.records.push(pick.entry.id),
+            Reading::Stub | Reading::Deferred | Reading::KeyFirst => reads.heads.push(pick.entry.id),
         }
-        let wanted = Wanted { records, filter: ask.filter, bytes_max: ask.bytes_max.into() };
-        Reads { if_wanted: Some(wanted).filter(|wanted| !wanted.records.is_empty()), ..reads }
+        records.extend((pick.reading == Reading::KeyFirst).then_some(pick.entry.id));
     }
+    let wanted = Wanted { records, filter: ask.filter, bytes_max: ask.bytes_max.into() };
+    Reads { if_wanted: Some(wanted).filter(|wanted| !wanted.records.is_empty()), ..reads }
 }
 
 /// The size of the keys, values and states that `input` may have stored, if it has any.

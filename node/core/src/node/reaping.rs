@@ -5,6 +5,7 @@ use strum::VariantArray;
 
 use super::Node;
 use crate::base::id::{Incarnation, Key};
+use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::repair::reap::{Busy, InUse, Offer, Reaping};
 use crate::serve::replica::{Observer, Replica, replica};
@@ -67,7 +68,7 @@ impl Node {
         // compile before somebody has decided here whether they can hold a state or a put.
         #[rustfmt::skip]
         let Node {
-            puts, fetches, forwards, lead, listings,
+            puts, fetches, read_batches, forwards, lead, listings,
             // What these send is read from the disk and stamped in one step (`reap/stamps`).
             hints, antientropy, rebalancing: _, held: _,
             // This holds states only of keys that are damaged, and so are not granted.
@@ -89,6 +90,8 @@ impl Node {
                 match owner {
                     Owner::Put => busy.positions.extend(puts.values().map(|op| op.key.position())),
                     Owner::Fetch => busy.positions.extend(fetches.values().map(|op| op.key.position())),
+                    Owner::ReadBatch if planted(Bug::BatchIsNotBusy) => {}
+                    Owner::ReadBatch => busy.positions.extend(read_batches.reads().map(|read| read.key.position())),
                     Owner::Forward => busy.positions.extend(forwards.keys().map(Key::position)),
                     Owner::Lead => busy.positions.extend(lead.keys().map(Key::position)),
                     Owner::CatchUp => busy.positions.extend(catch_ups.keys().map(Key::position)),

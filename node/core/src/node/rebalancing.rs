@@ -87,8 +87,8 @@ impl Node {
                 self.shared.outbox.send(Release::Now, from, Message::FetchRefused { op: f.op, reason })
             }
             // The sender of a forward counts nothing. The put runs under the newer row of this node.
-            Message::Forward { op, put, remaining_ms } if reason == Refusal::NewerRow => {
-                self.on_forward(store, from, at, op, put, remaining_ms)?;
+            Message::Forward { op, put, remaining_ms, .. } if reason == Refusal::NewerRow => {
+                self.on_forward(store, from, at, op, (put, None), remaining_ms)?;
             }
             // Order: it is noted as seen, so that a copy which arrives later is not run.
             Message::Forward { op, .. } if self.forwarded_here.insert((from, op)) => {

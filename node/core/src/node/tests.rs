@@ -434,8 +434,9 @@ fn two_attempts_that_read_at_once_on_one_coordinator_mint_once() {
     let again =
         Input::Client { token: 2, has_priority: false, at, request: Request::Put(Put { is_retry: true, ..put }) };
     net.input_all(owners[0], [first, again]);
-    assert!(matches!(net.replies[&1], Ok(Reply::Put { was_applied: false, .. })), "{:?}", net.replies[&1]);
-    assert!(matches!(net.replies[&2], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&2]);
+    let are_one = matches!((&net.replies[&1], &net.replies[&2]),
+        (Ok(Reply::Put { was_applied: one, .. }), Ok(Reply::Put { was_applied: other, .. })) if one != other);
+    assert!(are_one, "{:?}", net.replies);
 }
 
 #[test]

@@ -9,7 +9,7 @@
 //!
 //! Invariant: every operation has a deadline, and its client has an answer by then.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use crate::base::id::{Incarnation, PartitionId};
 use crate::base::planted::{Bug, planted};
@@ -28,7 +28,7 @@ mod put;
 mod waiting;
 pub use checks::check_key;
 pub(crate) use forward::Forwards;
-pub(crate) use get::FetchOp;
+pub(crate) use get::{FetchOp, ReadBatches};
 pub(crate) use put::PutOp;
 pub(crate) use waiting::Waiting;
 
@@ -50,16 +50,6 @@ pub(crate) enum Route {
     /// The first owner of its Redis key is late, or the last one may not have finished.
     Later,
     Nowhere,
-}
-
-/// The partitions of the ordered transactions that are under way.
-pub(crate) fn ordered_partitions<'a>(
-    puts: &'a BTreeMap<u64, Box<PutOp>>,
-    fetches: &'a BTreeMap<u64, Box<FetchOp>>,
-) -> impl Iterator<Item = PartitionId> + 'a {
-    puts.values()
-        .filter_map(|op| op.ordered_partition())
-        .chain(fetches.values().filter_map(|op| op.ordered_partition()))
 }
 
 /// The failure of a request whose time was over before it began; `None` if there is time left.
@@ -142,6 +132,7 @@ impl Node {
     /// Lets the operations that wait for `peer` turn to other nodes. Forwards to it fail.
     pub(crate) fn on_peer_lost(&mut self, store: &mut dyn Store, peer: Incarnation) -> Result<(), StoreError> {
         self.catch_ups.on_peer_lost(&mut self.shared, peer);
+        self.read_batches.on_peer_lost(&mut self.shared, peer);
         let puts: Vec<u64> = self.puts.iter().filter(|(_, p)| p.waiting.waits_for(peer)).map(|(op, _)| *op).collect();
         for op in puts {
             self.replace_in_put(store, op, peer, true)?;
@@ -155,6 +146,14 @@ impl Node {
         Ok(())
     }
 
+    /// The partitions of the ordered transactions that are under way.
+    pub(crate) fn ordered_partitions(&self) -> BTreeSet<PartitionId> {
+        let batched = self.read_batches.reads().filter(|read| read.is_ordered() && !planted(Bug::BatchIsNotRunning));
+        let puts = self.puts.values().filter_map(|op| op.ordered_partition());
+        let fetches = self.fetches.values().filter_map(|op| op.ordered_partition());
+        batched.map(|read| self.shared.partition_of(&read.key)).chain(puts).chain(fetches).collect()
+    }
+
     /// The number of operations whose client still waits.
     pub(crate) fn in_flight(&self) -> usize {
         self.operations().saturating_sub(self.answered.len())
@@ -163,6 +162,7 @@ impl Node {
     /// The number of all operations for clients, answered or not.
     pub(crate) fn operations(&self) -> usize {
         self.fetches.len()
+            + self.read_batches.count()
             + self.puts.len()
             + self.forwards.count()
             + self.lead.in_flight()

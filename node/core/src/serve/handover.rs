@@ -19,7 +19,7 @@ use crate::serve::admission::DiskAdmission;
 use crate::serve::coordinator::{Role, Route, any_owner, keeps_put};
 use crate::shared::Shared;
 use crate::shared::effect::{Coordinator, Health, Origin, Put};
-use crate::shared::message::{Handover as Note, Message};
+use crate::shared::message::{ForwardDigest, Handover as Note, Message};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
 
@@ -43,6 +43,8 @@ pub(crate) struct Handover {
     has_peer_changed: bool,
     /// Whether a round has ended in this boot. The first one also waits for the members that have no link yet.
     has_waited: bool,
+    /// When a round of this node last ended, or one of another node asked it.
+    changed_at: Time,
     /// The peers that have said that they are stopping.
     stopping: BTreeSet<Incarnation>,
     /// When each peer first and last sent a transaction that seemed to belong to another owner.
@@ -102,8 +104,30 @@ impl Handover {
         self.first_owner(shared, shared.partition_of(&put.key)).filter(is_better).map_or(route, Route::Forward)
     }
 
+    /// Whether this node would only forward a client's `put`, to the leader or the first owner.
+    pub(crate) fn runs_elsewhere(&self, shared: &Shared, put: &Put) -> bool {
+        match shared.leader() {
+            Some(leader) => leader.incarnation != shared.me(),
+            None => put.write.coordinator() == Coordinator::FirstOwner && !self.is_first_owner(shared, &put.key),
+        }
+    }
+
     pub(crate) fn is_first_owner(&self, shared: &Shared, key: &Key) -> bool {
         self.first_owner(shared, shared.partition_of(key)) == Some(shared.me())
+    }
+
+    /// The digest in a forward, if it counts as an answer to the read. One from before a handover may lack the last
+    /// transactions of the earlier first owner. An old one may be from before a takeover that this node has missed.
+    pub(crate) fn accept_digest(
+        &self,
+        shared: &Shared,
+        key: &Key,
+        ForwardDigest { digest, after }: ForwardDigest,
+    ) -> Option<u64> {
+        let is_recent = self.changed_at < after
+            && after <= shared.now()
+            && after.until(shared.now()) < shared.settings.replica_timeout_ms;
+        ((is_recent || planted(Bug::DigestFromBeforeHandover)) && self.is_first_owner(shared, key)).then_some(digest)
     }
 
     /// The readers that are not stopping, in the order of their row.
@@ -205,7 +229,7 @@ impl Handover {
         });
         if round.awaited.is_empty() || shared.now() >= round.until {
             (self.settled, self.round, self.has_waited) = (Some(round.version), None, true);
-            self.has_peer_changed = false;
+            (self.has_peer_changed, self.changed_at) = (false, shared.now());
         } else if shared.now() >= round.ask_at {
             round.ask_at = shared.now().plus(AGAIN_MS);
             let note = Note::Ask { op: round.op, is_stopping: shared.is_stopping };
@@ -238,6 +262,7 @@ impl Handover {
             }
         };
         self.disputes.clear();
+        self.changed_at = shared.now();
         // This node may be the next first owner of some rows, and answers that came earlier say nothing about those.
         if is_stopping && shared.is_member(from) && self.stopping.insert(from) && !shared.is_stopping {
             (self.settled, self.round) = (None, None);

@@ -21,6 +21,11 @@ impl Hedge {
         self.average_us = (self.average_us * (SMOOTHING - 1) + took_ms.min(DELAY_MS_MAX) * 1_000) / SMOOTHING;
     }
 
+    /// Whether answers take so long that most reads are hedged.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.delay_ms() == DELAY_MS_MAX
+    }
+
     pub(crate) fn delay_ms(&self) -> u64 {
         (2 * self.average_us / 1_000).clamp(DELAY_MS_MIN, DELAY_MS_MAX)
     }

@@ -35,6 +35,11 @@ impl Quorum {
         Quorum { moving: moving.to_vec(), ..Quorum::new(self.needed, self.is_sloppy) }
     }
 
+    /// How many nodes must answer.
+    pub fn needed(&self) -> u32 {
+        self.needed
+    }
+
     /// From now on, stand-ins do not count.
     pub fn make_strict(&mut self) {
         self.is_sloppy = false;

@@ -12,6 +12,7 @@
 //! Invariant: a stored state only grows, until it is reaped, evicted or damaged. Its entry in the hash tree changes in the same
 //! batch, and so do the dedup records of the puts that it covers (`applied`).
 
+mod digests;
 mod fetch;
 mod local;
 mod observer;
@@ -31,9 +32,10 @@ use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Fetch, Message, Purpose, Refusal, Replicate};
 use crate::shared::outbox::Release;
+pub(crate) use digests::{answer_batch, digest_of, records_to_show, synced_digest};
 pub(crate) use fetch::request_to_find;
 use fetch::{answer_fetch, fetch_refusal};
-pub(crate) use local::{Loaded, Local, Replica, applied_here, load, replica, stored};
+pub(crate) use local::{Loaded, Local, Replica, applied_here, load, load_at, replica, stored};
 pub(crate) use observer::{Cause, Content, Observer, Written};
 pub(crate) use paged::{Patched, load_pages, load_slice, take_paged};
 
@@ -106,7 +108,7 @@ impl Node {
             let is_void = admission::is_void(&incoming) && !replicate.key.has_items() && self.shared.leader().is_none();
             return Ok(if is_void { Ok(()) } else { Err(Refusal::IndexFull) });
         }
-        if is_recent {
+        if is_recent && self.covered.is_kept_for(&replicate.key) {
             self.minting.note_requests(&replicate.key, &incoming);
         }
         // A dedup record of a put that the state does not know proves nothing. It could even replace one

@@ -16,6 +16,8 @@
 //!               C -> P, F    Replicate         P, F -> C    ReplicateAck | ReplicateRefused
 //! get           C -> P, F    Fetch             P, F -> C    FetchReply | FetchRefused
 //!               C -> P       Replicate(Repair)
+//! batched reads C -> P       FetchBatch        P -> C       FetchBatchReply
+//!               a key on which the owners do not agree then gets a Fetch
 //! large key     C -> P       Replicate with a patch; if that does not fit, P catches up before it answers:
 //!               P -> C       Fetch(Patch)      C -> P       FetchReply with a full patch
 //! watch         C -> P       Fetch             P -> C       FetchReply, and Notify after its next save
@@ -48,6 +50,7 @@
 //! Invariant: the state of a key travels whole, or as a patch that has the same effect (`causality` says why).
 //! Not here: the form on the wire, which is protobuf (`proto/proto/driftkv/v1/peer.proto`).
 
+mod digests;
 mod moves;
 mod reap;
 mod regions;
@@ -62,6 +65,7 @@ use crate::data::map::NameRange;
 use crate::placement::chain::{Ballot, Vote};
 pub use crate::placement::layout::SyncReasons;
 use crate::shared::health::HealthReport;
+pub use digests::{BatchAnswer, BatchQuestion, ForwardDigest};
 pub use moves::{ListAsk, ListPart, ListedState, Move, Seen, Witness};
 pub use reap::{Candidate, PauseReport, Reap};
 pub use regions::{Checked, Delivery, FencingToken, Fingerprint, Grant, Note, NoteStep, Progress};
@@ -325,10 +329,15 @@ pub enum Message {
         op: u64,
         put: Bytes,
         remaining_ms: u32,
+        /// The nonce of the only process that may run it; 0 if any may.
+        receiver: u64,
+        digest: Option<ForwardDigest>,
     },
     ForwardReply {
         op: u64,
         outcome: Bytes,
+        /// The time of the sender; 0 if its release does not send it.
+        at: Time,
     },
     Replicate(Replicate),
     ReplicateAck {
@@ -341,6 +350,15 @@ pub enum Message {
     },
     Fetch(Fetch),
     FetchReply(FetchReply),
+    FetchBatch {
+        op: u64,
+        questions: Vec<BatchQuestion>,
+    },
+    /// The answers are in the order of the questions. Missing ones are declined.
+    FetchBatchReply {
+        op: u64,
+        answers: Vec<BatchAnswer>,
+    },
     FetchRefused {
         op: u64,
         reason: Refusal,
@@ -409,6 +427,7 @@ impl Message {
                 | Message::ReplicateAck { .. }
                 | Message::ReplicateRefused { .. }
                 | Message::FetchReply(_)
+                | Message::FetchBatchReply { .. }
                 | Message::FetchRefused { .. }
                 | Message::LeadTell(_)
         )

@@ -11,6 +11,8 @@ pub(crate) enum Owner {
     Put,
     /// A read that this node coordinates, for a client or for a put.
     Fetch,
+    /// The usual reads of one batch.
+    ReadBatch,
     /// A phase of a request at the leader, or the catch-up of its write.
     Lead,
     /// A request that another node coordinates.

@@ -17,6 +17,9 @@ use crate::shared::message::{Envelope, Mark, Message};
 use crate::shared::operation::{Operation, Owner};
 use crate::shared::rows::Rows;
 
+/// An empty outbox keeps the room for so many effects.
+const EFFECTS_KEPT: usize = 1_024;
+
 /// When an effect may leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Release {
@@ -24,6 +27,8 @@ pub(crate) enum Release {
     Now,
     /// When the newest commit at the end of this batch is synced.
     AfterSync,
+    /// When this commit is synced.
+    After(CommitNo),
 }
 
 /// What all protocols of one node share.
@@ -75,6 +80,11 @@ impl Outbox {
         owner.op(self.last_op)
     }
 
+    /// The number that the next operation gets.
+    pub(crate) fn next_op(&self) -> u64 {
+        self.last_op + 1
+    }
+
     pub(crate) fn push(&mut self, release: Release, effect: Effect) {
         self.effects.push((release, effect));
     }
@@ -113,7 +123,9 @@ impl Outbox {
     }
 
     /// Takes out all effects, in the order in which they were pushed.
-    pub(crate) fn take(&mut self) -> Vec<(Release, Effect)> {
-        std::mem::take(&mut self.effects)
+    pub(crate) fn take(&mut self) -> impl ExactSizeIterator<Item = (Release, Effect)> {
+        // The buffer stays, because effects are large and growing it in each batch would copy them.
+        self.effects.shrink_to(EFFECTS_KEPT);
+        self.effects.drain(..)
     }
 }

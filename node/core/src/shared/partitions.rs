@@ -32,6 +32,10 @@ impl Shared {
         self.ring.as_ref().is_some_and(|ring| ring.is_primary(partition, node))
     }
 
+    pub(crate) fn majority_of_owners(&self) -> u32 {
+        self.layout.as_ref().map_or(1, |layout| layout.replication_factor / 2 + 1)
+    }
+
     pub(crate) fn is_sloppy(&self) -> bool {
         self.settings.cluster.sloppy
     }

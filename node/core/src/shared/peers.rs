@@ -148,6 +148,11 @@ impl Peers {
         !dialled.may_be(process) && (*is_linked || process.boot <= dialled.boot) && !planted(Bug::CopyHeard)
     }
 
+    /// The nonce of the process to which the last link to `peer` has led; 0 if that is not known.
+    pub(crate) fn nonce_of(&self, peer: Incarnation) -> u64 {
+        self.peers.get(&peer).and_then(|peer| peer.dialled).map_or(0, |process| process.nonce)
+    }
+
     /// Whether the link to `peer` leads to `process`.
     pub(crate) fn is_linked_to(&self, peer: Incarnation, process: Process) -> bool {
         let leads = |peer: &Peer| peer.is_linked && peer.dialled.is_some_and(|dialled| dialled.may_be(process));

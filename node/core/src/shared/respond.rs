@@ -22,7 +22,7 @@ impl Shared {
             Origin::Client(token) => self.outbox.reply(release, token, outcome),
             Origin::Forwarded { from, op } => {
                 let outcome = encode_outcome(&outcome);
-                self.outbox.send(release, from, Message::ForwardReply { op, outcome });
+                self.outbox.send(release, from, Message::ForwardReply { op, outcome, at: self.now() });
             }
         }
     }

@@ -37,6 +37,11 @@ impl Rows {
         Rows { since, all, term, horizons }
     }
 
+    /// The version for `partition`.
+    pub(crate) fn of_partition(&self, partition: PartitionId) -> u64 {
+        self.since.get(partition.0 as usize).copied().unwrap_or(1)
+    }
+
     /// The horizon for `key`; 0 if there is none.
     pub(crate) fn horizon_of(&self, key: &Key) -> u64 {
         self.horizons.get(key.bucket()).copied().unwrap_or(0)
@@ -76,6 +81,6 @@ impl Rows {
             | Message::TreeWant { partition, .. } => *partition,
             _ => return 1,
         };
-        self.since.get(partition.0 as usize).copied().unwrap_or(1)
+        self.of_partition(partition)
     }
 }

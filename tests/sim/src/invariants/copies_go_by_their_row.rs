@@ -1,6 +1,7 @@
 //! The rules for moves that concern a question together with its answer. They belong to `MembersKeepTheRules`.
 //! - No write is acknowledged that goes by an older row than the disk of the replica.
 //! - A source gives records only when it has the row of the question on disk.
+//! - An owner gives digests only under the layout of the question, and when it has that on disk.
 //! - A joiner reports a partition only if it has read every source from the start, under the present row.
 //! - A newcomer vouches for no disk before it was told what others remember.
 //!
@@ -10,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use driftkv_core::id::PartitionId;
 use driftkv_core::layout::Layout;
-use driftkv_core::message::{Envelope, Message, Move};
+use driftkv_core::message::{BatchAnswer, Envelope, Message, Move};
 
 use crate::facts::Facts;
 use crate::world::{PARTITIONS, incarnation, index};
@@ -20,6 +21,8 @@ use crate::world::{PARTITIONS, incarnation, index};
 pub struct Questions {
     /// The partition and the row of each write and each part of a copy, by sender and operation.
     asked: BTreeMap<(usize, u64), (PartitionId, u64)>,
+    /// The version of the layout in each batch of reads.
+    batches: BTreeMap<(usize, u64), u64>,
     /// The row under which a joiner last began to read a partition from a source.
     begun: BTreeMap<(usize, PartitionId, usize), u64>,
     /// The nodes that were sent memories.
@@ -34,6 +37,15 @@ impl Questions {
             Message::ReplicateAck { op, .. } => {
                 let (partition, row) = self.asked.get(&(to, *op))?;
                 (facts.layouts.get(&envelope.layout_version)?.since(*partition) > *row, "takes a write of an older row")
+            }
+            Message::FetchBatchReply { op, answers }
+                if answers.iter().any(|it| matches!(it, BatchAnswer::Digest(_))) =>
+            {
+                let version = *self.batches.get(&(to, *op))?;
+                (
+                    envelope.layout_version != version || facts.version_on_disk(from) < version,
+                    "gives a digest under another layout",
+                )
             }
             Message::Move(Move::CopyGive { op, .. }) => {
                 (facts.version_on_disk(from) < self.asked.get(&(to, *op))?.1, "gives records before it has the row")
@@ -72,6 +84,9 @@ impl Questions {
                     let row = self.begun.entry((from, *partition, to)).or_default();
                     *row = envelope.row.max(*row);
                 }
+            }
+            Message::FetchBatch { op, .. } => {
+                self.batches.insert((from, *op), envelope.layout_version);
             }
             Message::Move(Move::MemoryGive { .. }) => {
                 self.taught.insert(to);

@@ -11,7 +11,7 @@ use driftkv_core::causality::{Kind, State};
 use driftkv_core::decode_forwarded_outcome;
 use driftkv_core::effect::{Achieved, Failure, Get, Input, Intent, Put, ReadMode, Reply, Request};
 use driftkv_core::id::Key;
-use driftkv_core::message::Message;
+use driftkv_core::message::{BatchAnswer, Message};
 
 use super::forwarded_once::Forwards;
 use crate::facts::Facts;
@@ -29,8 +29,11 @@ pub struct Quorums {
     fetches: BTreeMap<u64, BTreeSet<Op>>,
     /// The node and the key of each watch that has no answer. Any later fetch for watches may belong to it.
     watches: BTreeMap<u64, (usize, Key)>,
-    keys: BTreeMap<Op, Key>,
-    answered: BTreeMap<Op, BTreeSet<usize>>,
+    /// The same for the gets that have joined a batch. Any later fetch of their key may belong to them.
+    batched: BTreeMap<u64, (usize, Key)>,
+    /// The keys for which an operation has asked a node, and the nodes that have answered for each key.
+    keys: BTreeMap<(Op, usize), Vec<Key>>,
+    answered: BTreeMap<(Op, Key), BTreeSet<usize>>,
 }
 
 impl Quorums {
@@ -41,14 +44,7 @@ impl Quorums {
             match input {
                 Input::Client { token, request: Request::Get(get), .. } => gets.push((*token, get.key.clone())),
                 Input::Watch { token, watch, .. } => _ = self.watches.insert(*token, (node, watch.get.key.clone())),
-                Input::Peer { from, envelope, .. } => {
-                    let Message::FetchReply(reply) = &envelope.message else { continue };
-                    self.answered.entry((node, reply.op)).or_default().insert(index(*from));
-                    let state = reply.state.clone().map(State::decode);
-                    if let (Some(key), Some(Ok(state))) = (self.keys.get(&(node, reply.op)), state) {
-                        facts.note_fetched(node, key, &state);
-                    }
-                }
+                Input::Peer { from, envelope, .. } => self.hears(node, index(*from), &envelope.message, facts),
                 _ => {}
             }
         }
@@ -61,21 +57,44 @@ impl Quorums {
     }
 
     /// Records a message that leaves `from`.
-    pub fn sends(&mut self, from: usize, message: &Message) {
-        let Message::Fetch(fetch) = message else { return };
-        let op = (from, fetch.op);
-        self.keys.insert(op, fetch.key.clone());
-        for (token, _) in
-            self.watches.iter().filter(|(_, (node, key))| fetch.is_watched && (*node, key) == (from, &fetch.key))
-        {
+    pub fn sends(&mut self, from: usize, to: usize, message: &Message) {
+        let (op, keys, is_watched) = match message {
+            Message::Fetch(fetch) => ((from, fetch.op), vec![fetch.key.clone()], fetch.is_watched),
+            Message::FetchBatch { op, questions } => {
+                ((from, *op), questions.iter().filter_map(|it| Key::from_storage_key(&it.place)).collect(), false)
+            }
+            _ => return,
+        };
+        let earlier = if is_watched { &self.watches } else { &self.batched };
+        for (token, _) in earlier.iter().filter(|(_, (node, key))| *node == from && keys.contains(key)) {
             self.fetches.entry(*token).or_default().insert(op);
         }
-        if let Some((node, gets)) = &self.stepping
-            && *node == from
-        {
-            for (token, _) in gets.iter().filter(|(_, key)| *key == fetch.key) {
-                self.fetches.entry(*token).or_default().insert(op);
+        let gets = self.stepping.iter().filter(|(node, _)| *node == from).flat_map(|(_, gets)| gets);
+        for (token, key) in gets.filter(|(_, key)| keys.contains(key)) {
+            self.fetches.entry(*token).or_default().insert(op);
+            self.batched.extend(matches!(message, Message::FetchBatch { .. }).then(|| (*token, (from, key.clone()))));
+        }
+        self.keys.insert((op, to), keys);
+    }
+
+    /// Records a message that reaches `node`.
+    fn hears(&mut self, node: usize, from: usize, message: &Message, facts: &mut Facts) {
+        let (op, answers) = match message {
+            Message::FetchReply(it) => {
+                (it.op, vec![it.state.clone().map_or(BatchAnswer::Digest(0), BatchAnswer::State)])
             }
+            Message::FetchBatchReply { op, answers } => (*op, answers.clone()),
+            _ => return,
+        };
+        for (key, answer) in self.keys.get(&((node, op), from)).into_iter().flatten().zip(answers) {
+            match answer {
+                BatchAnswer::Large | BatchAnswer::Declined => continue,
+                BatchAnswer::State(state) => {
+                    State::decode(state).iter().for_each(|it| facts.note_fetched(node, key, it))
+                }
+                BatchAnswer::Digest(_) => {}
+            }
+            self.answered.entry(((node, op), key.clone())).or_default().insert(from);
         }
     }
 
@@ -89,7 +108,7 @@ impl Quorums {
         facts: &Facts,
         forwards: &Forwards,
     ) -> Option<String> {
-        let Message::ForwardReply { op, outcome } = message else { return None };
+        let Message::ForwardReply { op, outcome, .. } = message else { return None };
         let put = forwards.put(to, *op)?;
         match decode_forwarded_outcome(outcome.clone()) {
             Ok(Ok(Reply::Put { achieved, .. })) => check_put(from, put, &achieved, facts),
@@ -108,6 +127,7 @@ impl Quorums {
         forwards: &Forwards,
     ) -> Option<String> {
         self.watches.remove(&token);
+        self.batched.remove(&token);
         let reply = outcome.as_ref().ok()?;
         let achieved = reply.achieved();
         if achieved.nodes.len() < (achieved.primaries + achieved.fallbacks) as usize {
@@ -128,7 +148,12 @@ impl Quorums {
         let r = if get.r == 0 { facts.config.read_quorum } else { get.r };
         let needed = if get.mode == ReadMode::Monotonic { r.max(majority) } else { r };
         let none = BTreeSet::new();
-        let ops = self.fetches.get(&token).into_iter().flatten().map(|op| self.answered.get(op).unwrap_or(&none));
+        let ops = self
+            .fetches
+            .get(&token)
+            .into_iter()
+            .flatten()
+            .map(|op| self.answered.get(&(*op, get.key.clone())).unwrap_or(&none));
         let is_backed = |peers: &BTreeSet<usize>| {
             let nodes = peers.iter().chain([&node]).collect::<BTreeSet<_>>();
             let primaries = nodes.iter().filter(|n| facts.is_primary(***n, &get.key)).count();

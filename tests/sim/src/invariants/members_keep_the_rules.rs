@@ -68,7 +68,9 @@ pub fn sends(from: usize, to: usize, envelope: &Envelope, facts: &Facts) -> Opti
         {
             "reports a partition of which it holds hints"
         }
-        Message::Fetch(_) | Message::Forward { .. } | Message::Replicate(_) if has_left(from) => {
+        Message::Fetch(_) | Message::FetchBatch { .. } | Message::Forward { .. } | Message::Replicate(_)
+            if has_left(from) =>
+        {
             "has left, and sends a request"
         }
         Message::FenceAnswer { is_behind: false, .. }

@@ -7,12 +7,12 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_core::causality::{Context, Dot, State};
+use driftkv_core::causality::{Context, Dot, State, state_hash};
 use driftkv_core::config::Mode;
 use driftkv_core::decode_forwarded_outcome;
 use driftkv_core::effect::{Failure, Put, Reply};
 use driftkv_core::id::Key;
-use driftkv_core::message::{Message, Purpose};
+use driftkv_core::message::{BatchAnswer, BatchQuestion, Message, Purpose};
 use driftkv_core::tree::item_hash;
 
 use super::forwarded_once::Forwards;
@@ -26,6 +26,7 @@ use crate::world::clusters::context_in;
 pub struct Shown {
     kept: BTreeMap<(usize, u64), (Key, Context)>,
     asked: BTreeMap<(usize, u64), Key>,
+    batches: BTreeMap<(usize, u64, usize), Vec<BatchQuestion>>,
     forwarded: BTreeMap<(usize, u64), Put>,
 }
 
@@ -64,6 +65,20 @@ impl Shown {
                 let shown = tops(&context).find(|dot| !facts.has_on_disk(from, key, dot.actor, dot.counter));
                 shown.and_then(|dot| early(key, dot, "shows"))
             }
+            Message::FetchBatch { op, questions } => {
+                self.batches.insert((from, *op, to), questions.clone());
+                None
+            }
+            Message::FetchBatchReply { op, answers } => {
+                let digest = |(question, answer): (&BatchQuestion, &BatchAnswer)| match answer {
+                    BatchAnswer::Digest(digest) => *digest,
+                    BatchAnswer::State(state) => item_hash(&question.place, state_hash(state)),
+                    BatchAnswer::Large | BatchAnswer::Declined => 0,
+                };
+                let mut digests = self.batches.get(&(to, *op, from))?.iter().zip(answers).map(digest);
+                let shown = digests.find(|digest| *digest != 0 && !facts.had_hash(from, *digest));
+                shown.map(|digest| format!("n{from} gives the digest {digest:x} before its sync"))
+            }
             Message::ReplicateAck { op, .. } => {
                 let (key, context) = self.kept.get(&(to, *op))?;
                 let shown = tops(context).find(|dot| !facts.has_on_disk(from, key, dot.actor, dot.counter));
@@ -77,7 +92,7 @@ impl Shown {
                 self.forwarded.insert((from, *op), driftkv_core::decode_forwarded_put(put.clone()).ok()?);
                 None
             }
-            Message::ForwardReply { op, outcome } => {
+            Message::ForwardReply { op, outcome, .. } => {
                 let outcome = decode_forwarded_outcome(outcome.clone()).ok()?;
                 let Reply::Put { context, .. } = outcome.ok()? else { return None };
                 check_put(from, self.forwarded.get(&(to, *op))?, &context, facts)

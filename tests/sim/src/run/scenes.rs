@@ -22,7 +22,8 @@ mod timers;
 mod writers;
 
 /// The scenes whose key is a Redis key.
-const OF_REDIS: [&[Scene]; 3] = [redis::scenes::SCENES, redis::scenes::expiries::SCENES, sickness::scenes::SCENES];
+const OF_REDIS: [&[Scene]; 4] =
+    [redis::scenes::SCENES, redis::scenes::reads::SCENES, redis::scenes::expiries::SCENES, sickness::scenes::SCENES];
 
 fn all() -> impl Iterator<Item = &'static Scene> {
     let of_modes = [maps::scenes::SCENES].into_iter().chain(OF_REDIS);

@@ -255,7 +255,7 @@ fn every_kind_of_message_is_among_the_samples() {
     let kinds: std::collections::HashSet<_> = said().iter().map(std::mem::discriminant).collect();
     let name = |message: &Message| format!("{message:?}").split([' ', '(', '{']).next().unwrap().to_owned();
     let names: std::collections::BTreeSet<String> = said().iter().map(name).collect();
-    assert_eq!(kinds.len(), 23, "{names:?}");
+    assert_eq!(kinds.len(), 25, "{names:?}");
     for is_map in [false, true] {
         assert!(said().iter().any(|it| matches!(it, Message::Replicate(it) if it.key.is_map() == is_map)));
         let forwards = said().into_iter().filter_map(|it| match it {

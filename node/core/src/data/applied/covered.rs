@@ -26,6 +26,7 @@ pub use self::group::Regrouper;
 use self::group::{Content, DedupRecord, damaged};
 use super::{AppliedPut, PUTS_MAX, decode, encode};
 use crate::base::codec::{Malformed, Reader};
+use crate::base::data_kind::DataKind;
 use crate::base::id::{Key, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
@@ -98,6 +99,9 @@ pub(crate) struct Covered {
     /// keys. A search in vain passes all dedup records of its key, so a busy counter cannot afford one for each
     /// provisional increment in each merge.
     unrecorded: BTreeSet<(u64, RequestId)>,
+    /// Whether a write that no client repeats can still arrive twice. Followers repeat theirs for a new leader, and
+    /// the forwards of release 0.4.0 do not name the process that may run them.
+    pub(crate) do_nodes_repeat: bool,
 }
 
 impl Covered {
@@ -124,7 +128,13 @@ impl Covered {
             swept_at: now,
             added: 0,
             unrecorded: BTreeSet::new(),
+            do_nodes_repeat: true,
         })
+    }
+
+    /// Whether the writes of `key` get dedup records.
+    pub(crate) fn is_kept_for(&self, key: &Key) -> bool {
+        key.kind().is_retriable() || self.do_nodes_repeat
     }
 
     /// Remembers every put that `before` shows and `after` does not. It must be in the commit that
@@ -136,6 +146,9 @@ impl Covered {
         before: impl IntoIterator<Item = (Dot, impl Borrow<Payload>)>,
         after: &State,
     ) {
+        if !self.is_kept_for(key) {
+            return;
+        }
         let mut last = None;
         for (dot, payload) in before.into_iter().filter(|(dot, _)| !after.shows(*dot)) {
             let payload = payload.borrow();
@@ -257,9 +270,14 @@ impl Covered {
 
     /// Whether any attempt of this request may have a dedup record. It reads nothing, and is seldom true in vain.
     pub(crate) fn may_have(&self, key: &Key, request: RequestId) -> bool {
+        self.may_have_of(key.kind(), request)
+    }
+
+    /// The same for any key of this kind.
+    pub(crate) fn may_have_of(&self, kind: DataKind, request: RequestId) -> bool {
         let may_have = |id| self.generations.iter().any(|generation| generation.may_have(id));
         may_have(request)
-            || (key.kind().has_provisionals() && may_have(request.inverted()) && !planted(Bug::InvertedIdOverlooked))
+            || (kind.has_provisionals() && may_have(request.inverted()) && !planted(Bug::InvertedIdOverlooked))
     }
 
     /// Whether a retry of this update has a dedup record, even if no state here knows its dot.

@@ -52,10 +52,14 @@ struct Contents {
 pub struct MemStore {
     /// While this is set, no prefetch ends.
     pub is_cold: bool,
+    /// How many whole records were read.
+    pub records_read: Cell<u64>,
     view: Contents,
     synced: Contents,
     batch: Vec<Write>,
     unsynced: VecDeque<(CommitNo, Vec<Write>)>,
+    /// The commit that has last changed each record since the last crash.
+    changed: BTreeMap<RecordId, CommitNo>,
     last: CommitNo,
     last_synced: CommitNo,
     /// The damaged records that a read or a scrub has met since the last crash.
@@ -90,6 +94,7 @@ impl MemStore {
         let kept = self.unsynced.iter().take(keep).next_back().map(|(number, _)| *number);
         let durable = kept.map_or_else(Vec::new, |commit| self.sync_to(commit));
         self.unsynced.clear();
+        self.changed.clear();
         self.last = self.last_synced;
         self.view = self.synced.clone();
         self.noticed.take();
@@ -164,10 +169,11 @@ impl MemStore {
     }
 
     fn write(&mut self, space: Space, key: Bytes, new: Option<Bytes>) {
-        let id = (space == Space::Data && !self.view.flaws.is_empty()).then(|| id_of(&key));
+        let id = (space == Space::Data).then(|| id_of(&key));
         let was_damaged = id.is_some_and(|id| self.view.flaws.contains_key(&id));
         if let Some(id) = id {
             self.noticed.get_mut().remove(&id);
+            self.changed.insert(id, CommitNo(self.last.0 + 1));
         }
         let old = self.view.set(space, key.clone(), new.clone());
         self.batch.push(Write { space, key, old, was_damaged, new });
@@ -209,6 +215,7 @@ impl Store for MemStore {
     }
 
     fn read(&self, id: RecordId) -> Result<Found<Pair>, StoreError> {
+        self.records_read.update(|count| count + 1);
         if self.view.flaws.contains_key(&id) {
             self.noticed.borrow_mut().insert(id);
             return Ok(self.entry(id).map_or(Found::Absent, Found::Damaged));
@@ -329,6 +336,10 @@ impl Store for MemStore {
             self.unsynced.push_back((self.last, std::mem::take(&mut self.batch)));
         }
         Ok(self.last)
+    }
+
+    fn last_change(&self, id: RecordId) -> CommitNo {
+        self.changed.get(&id).copied().filter(|commit| *commit > self.last_synced).unwrap_or_default()
     }
 
     fn last_commit(&self) -> CommitNo {

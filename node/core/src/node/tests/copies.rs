@@ -86,8 +86,11 @@ fn a_write_after_a_missed_rollback_is_not_covered_by_one_that_the_disk_has_lost(
         net.cut(2);
         net.restart(0, older.clone());
         net.pass(600);
-        net.put(0, 2, replacing("first", 2));
-        net.put(0, 3, replacing("second", 3));
+        for (token, text) in [(2, "first"), (3, "second")] {
+            net.put(0, token, replacing(text, token.into()));
+            // Its read may ask the silent owner first.
+            net.pass(20);
+        }
 
         net.cut.clear();
         net.cut(1);

@@ -158,6 +158,10 @@ impl Store for Counted<'_> {
         self.store.commit()
     }
 
+    fn last_change(&self, id: RecordId) -> CommitNo {
+        self.store.last_change(id)
+    }
+
     fn last_commit(&self) -> CommitNo {
         self.store.last_commit()
     }

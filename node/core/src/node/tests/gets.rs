@@ -1,7 +1,8 @@
 //! Whom a get asks, and when it asks more.
 
+mod batched;
+
 use super::*;
-use crate::base::store::Space;
 use crate::placement::layout::{Duty, Edit, Order};
 use crate::shared::message::Refusal;
 
@@ -11,6 +12,13 @@ fn id_of(node: usize) -> Incarnation {
 
 fn get_of(r: u32) -> Get {
     Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r, timeout_ms: 0, wanted: Default::default() }
+}
+
+/// Five nodes whose reads run alone, as traced ones do.
+fn five() -> Net {
+    let mut net = super::five();
+    net.nodes.iter_mut().for_each(|node| node.shared.settings.is_traced = true);
+    net
 }
 
 /// Five nodes, of which the owners of the key hold a value. With them come the owners and the fallbacks.
@@ -32,7 +40,10 @@ impl Net {
 
     /// The nodes that were asked to show the key since the last request began, in order.
     fn asked(&self) -> Vec<usize> {
-        let fetches = self.sent.iter().filter(|(_, _, message)| matches!(message, Message::Fetch(_)));
+        let fetches = self
+            .sent
+            .iter()
+            .filter(|(_, _, message)| matches!(message, Message::Fetch(_) | Message::FetchBatch { .. }));
         fetches.map(|(_, to, _)| to.0 as usize - 1).collect()
     }
 
@@ -110,10 +121,10 @@ fn hedges_wait_longer_while_all_owners_are_slow_but_not_for_one_of_them() {
     for (slow_count, delays_ms) in [(1, 10..11), (2, 50..61)] {
         let (mut net, owners, _) = written();
         let slow = &owners[1..=slow_count];
-        for _ in 0..100 {
-            // An answer waits for the sync of its batch.
+        for request in 2..102 {
+            // An answer waits for the sync of its key.
             net.unsynced.extend(slow);
-            slow.iter().for_each(|node| net.stores[*node].put(Space::Meta, "busy".into(), Bytes::new()));
+            net.put(owners[0], 3, Put { r: 1, w: 1, ..put_of("w", request) }.with_intent(Intent::OverwriteAll));
             net.send(owners[0], Request::Get(get_of(2)));
             (0..3).for_each(|_| net.tick_after(owners[0], 10));
             slow.iter().for_each(|node| net.sync(*node));

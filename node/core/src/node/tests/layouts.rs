@@ -205,7 +205,7 @@ fn a_forward_that_was_refused_for_its_row_is_never_run() {
     let put = Bytes::from_static(b"never read");
     for (row, answers) in [(2, 1), (1, 0)] {
         net.sent.clear();
-        let message = Message::Forward { op: 5, put: put.clone(), remaining_ms: 100 };
+        let message = Message::Forward { op: 5, put: put.clone(), remaining_ms: 100, receiver: 0, digest: None };
         let envelope = super::Envelope { layout_version: 2, row, ..envelope_of(1, message) };
         net.input(0, Input::Peer { from: Incarnation(2), at: net.now, envelope });
         let replies = net.sent.iter().filter(|(_, _, message)| matches!(message, Message::ForwardReply { .. }));

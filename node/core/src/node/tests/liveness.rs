@@ -191,7 +191,7 @@ fn a_monotonic_read_repairs_on_the_foreground_stream_within_its_deadline() {
     net.cut.insert(2);
     net.put(0, 1, put_of("v", 1));
     net.cut.clear();
-    net.cut.insert(1);
+    net.cut(1);
     net.sent.clear();
     assert_eq!(net.get(2, 2, false).0, [value("v")], "an eventual read does not wait for its repair");
     net.sent.clear();

@@ -98,7 +98,7 @@ fn the_requests_of_a_node_that_has_missed_a_mark_succeed_soon() {
     forget_mark(&mut net, owners[0]);
     let request = Request::Get(Get {
         key: key(),
-        mode: ReadMode::Eventual,
+        mode: ReadMode::Monotonic,
         max_age_ms: 0,
         r: 3,
         timeout_ms: 0,

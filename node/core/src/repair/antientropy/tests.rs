@@ -261,7 +261,7 @@ impl Owner {
             Effect::Send { envelope, .. } => Some(envelope.message),
             _ => None,
         };
-        self.outbox.take().into_iter().filter_map(message).collect()
+        self.outbox.take().filter_map(message).collect()
     }
 }
 

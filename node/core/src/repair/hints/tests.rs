@@ -83,7 +83,7 @@ impl Holder {
             },
             _ => None,
         };
-        self.outbox.take().into_iter().filter_map(handoff).collect()
+        self.outbox.take().filter_map(handoff).collect()
     }
 
     fn held(&self) -> Vec<(Incarnation, u64)> {

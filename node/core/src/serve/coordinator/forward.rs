@@ -5,7 +5,9 @@
 //!   goes to the first live fallback.
 //! - A forwarded put is executed or refused, never forwarded again.
 //! - The receiver remembers the forwards it took, because the network may double one. Run twice, a
-//!   forward could mint twice and bring back a value that was covered.
+//!   forward could mint twice and bring back a value that was covered. It forgets them in a restart, so a
+//!   write that has no dedup record names the one process that may run it.
+//! - An owner adds its digest to an ordered transaction, which spares the first owner a question.
 //! - A target that is silent for `replica_timeout_ms` is probed, and the other owners with it. If
 //!   it does not answer the probe either, the put fails, and its outcome is unknown.
 //! - In a cluster with a leader, all puts and strict gets go to it. If it does not take one, or is gone, the
@@ -27,11 +29,11 @@ use crate::node::Node;
 use crate::serve::kinds;
 use crate::serve::lead::{Task, What};
 use crate::serve::quorum::Quorum;
-use crate::serve::replica::replica;
+use crate::serve::replica::{replica, synced_digest};
 use crate::shared::Shared;
-use crate::shared::effect::{Event, Failure, Origin, Put};
+use crate::shared::effect::{Coordinator, Event, Failure, Origin, Put};
 use crate::shared::forwarded::{decode_forwarded_outcome, decode_forwarded_put, decode_get, encode_get, encode_put};
-use crate::shared::message::Message;
+use crate::shared::message::{ForwardDigest, Message};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
 use crate::shared::pace::ROUND_TRIPS_OF_UPDATE;
@@ -40,6 +42,8 @@ use crate::shared::pace::ROUND_TRIPS_OF_UPDATE;
 #[derive(Debug, Default)]
 pub(crate) struct Forwards {
     ops: BTreeMap<u64, ForwardOp>,
+    /// The nonce and the time in the last reply of each peer.
+    clocks: BTreeMap<Incarnation, (u64, Time)>,
 }
 
 /// A put that another node coordinates for us.
@@ -52,11 +56,20 @@ struct ForwardOp {
     /// The request as it was sent.
     bytes: Bytes,
     to: Incarnation,
+    /// The nonce of the only process that may run it, or 0.
+    receiver: u64,
     needed: u32,
     sent: Time,
     /// When the target was probed, and with it the other owners that the put could go to.
     probed: Option<Time>,
     deadline: Time,
+}
+
+impl ForwardOp {
+    fn message(&self, shared: &Shared, op: u64, digest: Option<ForwardDigest>) -> Message {
+        let (put, remaining_ms) = (self.bytes.clone(), shared.remaining(self.deadline));
+        Message::Forward { op, put, remaining_ms, receiver: self.receiver, digest }
+    }
 }
 
 impl Forwards {
@@ -77,9 +90,38 @@ impl Forwards {
         self.ops.values().map(|op| &op.key)
     }
 
-    pub(crate) fn send_put(&mut self, shared: &mut Shared, origin: Origin, put: Put, to: Incarnation, deadline: Time) {
+    pub(crate) fn send_put(
+        &mut self,
+        store: &dyn Store,
+        shared: &mut Shared,
+        origin: Origin,
+        put: Put,
+        to: Incarnation,
+        deadline: Time,
+    ) {
+        let receiver = if put.key.kind().is_retriable() { 0 } else { shared.peers.nonce_of(to) };
+        let digest = self.digest_for(store, shared, &put, (to, receiver));
         let (bytes, sent, needed, key) = (encode_put(&put), shared.now(), put.w, put.key);
-        self.send(shared, ForwardOp { origin, task: None, key, bytes, to, needed, sent, probed: None, deadline });
+        let forward = ForwardOp { origin, task: None, key, bytes, to, receiver, needed, sent, probed: None, deadline };
+        self.send(shared, forward, digest);
+    }
+
+    /// What this node holds of the key, if it is an owner and has heard the time of the receiver's process.
+    fn digest_for(
+        &self,
+        store: &dyn Store,
+        shared: &Shared,
+        put: &Put,
+        (to, nonce): (Incarnation, u64),
+    ) -> Option<ForwardDigest> {
+        let counts = put.write.coordinator() == Coordinator::FirstOwner && shared.is_owner(&put.key);
+        let (_, after) = *self.clocks.get(&to).filter(|(heard, _)| counts && *heard == nonce)?;
+        Some(ForwardDigest { digest: synced_digest(store, shared, store.id_of(&put.key.storage_key()))?, after })
+    }
+
+    /// Notes the time in a reply of the process with this nonce.
+    pub(crate) fn hear_clock(&mut self, from: Incarnation, nonce: u64, at: Time) {
+        self.clocks.insert(from, (nonce, at));
     }
 
     /// Sends a task to the leader.
@@ -90,14 +132,15 @@ impl Forwards {
         };
         let (origin, deadline, key) = (task.origin, task.deadline, task.key.clone());
         let (sent, needed, task) = (shared.now(), shared.majority_of_members() as u32, Some(Box::new(task)));
-        self.send(shared, ForwardOp { origin, task, key, bytes, to, needed, sent, probed: None, deadline });
+        let forward = ForwardOp { origin, task, key, bytes, to, receiver: 0, needed, sent, probed: None, deadline };
+        self.send(shared, forward, None);
     }
 
-    fn send(&mut self, shared: &mut Shared, forward: ForwardOp) {
+    fn send(&mut self, shared: &mut Shared, forward: ForwardOp, digest: Option<ForwardDigest>) {
         let ForwardOp { origin, to, deadline, .. } = forward;
         let op = shared.outbox.new_op(Owner::Forward).number;
         shared.runs(origin, op);
-        let message = Message::Forward { op, put: forward.bytes.clone(), remaining_ms: shared.remaining(deadline) };
+        let message = forward.message(shared, op, digest);
         shared.outbox.observe(Event::Forwarded(to));
         shared.outbox.send(Release::Now, to, message);
         self.ops.insert(op, forward);
@@ -107,7 +150,7 @@ impl Forwards {
     /// The forward that `to` has not answered, made anew. It keeps its number, so it runs only once.
     pub(crate) fn pending_request(&self, shared: &Shared, op: u64, to: Incarnation) -> Option<Message> {
         let forward = self.ops.get(&op).filter(|forward| forward.to == to)?;
-        Some(Message::Forward { op, put: forward.bytes.clone(), remaining_ms: shared.remaining(forward.deadline) })
+        Some(forward.message(shared, op, None))
     }
 
     /// Takes back what the last leader was asked for. Nobody knows whether it was done.
@@ -136,7 +179,7 @@ impl Node {
         from: Incarnation,
         at: Time,
         op: u64,
-        put: Bytes,
+        (put, digest): (Bytes, Option<ForwardDigest>),
         remaining_ms: u32,
     ) -> Result<(), StoreError> {
         // A forward that the network doubled is answered once. If it ran twice, it could mint
@@ -173,7 +216,7 @@ impl Node {
             || put.key.kind().needs_owner()
             || planted(Bug::ForwardsTwice)
         {
-            return self.route_put(store, origin, put, context, deadline);
+            return self.route_put(store, (origin, digest), put, context, deadline);
         }
         // The sender has reached no primary, so this node stands in although it might reach one.
         let space = self.admission.check_put(&mut self.shared, &put);
@@ -279,6 +322,7 @@ impl Node {
     }
 
     pub(crate) fn fail_forwards_to(&mut self, peer: Incarnation) {
+        self.forwards.clocks.remove(&peer);
         let lost_ops: Vec<(u64, u32)> =
             self.forwards.ops.iter().filter(|(_, f)| f.to == peer).map(|(op, f)| (*op, f.needed)).collect();
         for (op, needed) in lost_ops {

@@ -12,22 +12,22 @@
 //! - Once an owner has said that its record is damaged, only owners count (`damage`).
 //!
 //! Invariant: one node counts once.
-//! Not here: whom to ask (`ask`), and which replicas must hold the fold, before or after the answer
-//! (`repair`).
+//! Not here: the usual reads on which all answers agree (`batch`), whom to ask (`ask`), and which replicas must hold
+//! the fold, before or after the answer (`repair`).
 
 mod ask;
+mod batch;
 mod damage;
+mod join;
 mod large;
 mod reclaim;
 mod repair;
 mod reply;
 mod reserve;
-mod restart;
+mod start;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::checks::check_key;
-use super::put::PutStart;
 use super::{Role, Waiting};
 use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
 use crate::base::planted::{Bug, planted};
@@ -36,41 +36,19 @@ use crate::base::time::Time;
 use crate::data::applied::Evidence;
 use crate::data::causality::State;
 use crate::node::Node;
-use crate::serve::kinds;
 use crate::serve::quorum::Quorum;
 use crate::serve::replica::replica;
 use crate::serve::watch::{self, Watches};
 use crate::shared::Shared;
-use crate::shared::effect::{Achieved, Coordinator, Failure, Get, Origin, ReadMode};
-use crate::shared::message::{FetchReply, Wanted};
+use crate::shared::effect::{Achieved, Failure, Origin};
+use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
+pub(crate) use batch::ReadBatches;
 use damage::Damage;
 use large::Sliced;
 use reserve::Reserve;
-
-/// Who needs the fold.
-#[derive(Debug)]
-enum Reader {
-    Client {
-        token: u64,
-        is_monotonic: bool,
-        wanted: Wanted,
-    },
-    Put(Box<PutStart>),
-    /// What has expired by this time is to be covered.
-    Reclaim(u64),
-}
-
-impl Reader {
-    fn origin(&self) -> Origin {
-        match self {
-            Reader::Client { token, .. } => Origin::Client(*token),
-            Reader::Put(start) => start.origin,
-            Reader::Reclaim(_) => Origin::Own,
-        }
-    }
-}
+use start::{Read, Reader};
 
 #[derive(Debug)]
 enum Phase {
@@ -117,13 +95,43 @@ pub(crate) struct FetchOp {
 }
 
 impl FetchOp {
+    fn new(shared: &Shared, Read { reader, key, needed, deadline, .. }: Read) -> FetchOp {
+        let partition = shared.partition_of(&key);
+        FetchOp {
+            phase: Phase::Asking,
+            partition,
+            request: reader.request(),
+            quorum: Quorum::new(needed, shared.is_sloppy() && !reader.is_strict()),
+            fold: State::default(),
+            sliced: None,
+            known_hash: 0,
+            evidence: Evidence::default(),
+            shown: BTreeMap::new(),
+            has_stand_in: false,
+            idle: Vec::new(),
+            waiting: Waiting::default(),
+            reserve: Reserve::default(),
+            damage: Damage::default(),
+            is_local_shown: false,
+            fallbacks: shared.fallbacks(partition).into(),
+            deadline,
+            gate: None,
+            reader,
+            key,
+        }
+    }
+
+    /// The same read without its answers.
+    fn into_read(self) -> Read {
+        Read::new(self.reader, self.key, self.quorum.needed(), self.deadline)
+    }
+
     fn is_monotonic(&self) -> bool {
         matches!(self.reader, Reader::Client { is_monotonic: true, .. })
     }
 
     pub(crate) fn ordered_partition(&self) -> Option<PartitionId> {
-        matches!(&self.reader, Reader::Put(start) if start.put.write.coordinator() == Coordinator::FirstOwner)
-            .then_some(self.partition)
+        self.reader.is_ordered().then_some(self.partition)
     }
 
     /// Whether its answers lack one that it cannot do without. A put mints on this node's record. Fallbacks alone
@@ -197,102 +205,12 @@ impl FetchOp {
     }
 }
 
-/// Why a leaderless cluster cannot keep what a read asks for, if so.
-fn needs_leader(get: &Get) -> Option<&'static str> {
-    match (get.mode, get.max_age_ms) {
-        (ReadMode::Linearizable, _) => Some(
-            "mode: a linearizable read needs a cluster with a leader, and this one has none; the strictest read here is monotonic",
-        ),
-        (_, 1..) => Some(
-            "max_age_ms: only a cluster with a leader knows how old its answers are, and this one has none; a quorum with R + W > N reads the newest value",
-        ),
-        _ => None,
-    }
-}
-
 impl Node {
-    pub(crate) fn start_get(
-        &mut self,
-        store: &mut dyn Store,
-        token: u64,
-        at: Time,
-        get: Get,
-    ) -> Result<(), StoreError> {
-        let r = check_key(self.shared.settings.cluster.limits, &get.key)
-            .and_then(|()| kinds::check_get(&self.shared, &get.key))
-            .and_then(|()| self.shared.quorum_of("r", get.r, self.shared.settings.cluster.read_quorum));
-        let r = match r {
-            Ok(r) => r,
-            Err(failure) => {
-                self.shared.respond(Origin::Client(token), Release::Now, Err(failure));
-                return Ok(());
-            }
-        };
-        if self.shared.leader().is_some() {
-            let deadline = self.shared.deadline(at, get.timeout_ms);
-            return self.lead.get(&mut replica!(self, store), &mut self.forwards, Origin::Client(token), get, deadline);
-        }
-        if let Some(why) = needs_leader(&get) {
-            self.shared.respond(Origin::Client(token), Release::Now, Err(Failure::InvalidArgument(why.to_owned())));
-            return Ok(());
-        }
-        let is_monotonic = get.mode == ReadMode::Monotonic;
-        let majority = self.majority();
-        let needed = if is_monotonic { r.max(majority) } else { r };
-        let quorum = Quorum::new(needed, self.shared.is_sloppy() && !is_monotonic);
-        let deadline = self.shared.deadline(at, get.timeout_ms);
-        if large::is_refused(store, &mut self.shared, token, &get) {
-            return Ok(());
-        }
-        self.fetch(store, Reader::Client { token, is_monotonic, wanted: get.wanted }, get.key, None, quorum, deadline)
-    }
-
-    pub(crate) fn fetch_for_put(&mut self, store: &mut dyn Store, start: PutStart) -> Result<(), StoreError> {
-        let quorum = Quorum::new(start.put.r, self.shared.is_sloppy());
-        let (key, deadline) = (start.put.key.clone(), start.deadline);
-        // A first attempt may arrive after its own retry.
-        let request = (start.put.is_retry || !planted(Bug::FirstAttemptAsksNobody)).then_some(start.put.request);
-        self.fetch(store, Reader::Put(Box::new(start)), key, request, quorum, deadline)
-    }
-
-    fn majority(&self) -> u32 {
-        self.shared.layout.as_ref().map_or(1, |l| l.replication_factor / 2 + 1)
-    }
-
-    fn fetch(
-        &mut self,
-        store: &mut dyn Store,
-        reader: Reader,
-        key: Key,
-        request: Option<RequestId>,
-        quorum: Quorum,
-        deadline: Time,
-    ) -> Result<(), StoreError> {
-        let partition = self.shared.partition_of(&key);
-        let id = self.shared.outbox.new_op(Owner::Fetch).number;
-        self.shared.runs(reader.origin(), id);
-        let mut op = FetchOp {
-            phase: Phase::Asking,
-            partition,
-            request,
-            quorum,
-            fold: State::default(),
-            sliced: None,
-            known_hash: 0,
-            evidence: Evidence::default(),
-            shown: BTreeMap::new(),
-            has_stand_in: false,
-            idle: Vec::new(),
-            waiting: Waiting::default(),
-            reserve: Reserve::default(),
-            damage: Damage::default(),
-            is_local_shown: false,
-            fallbacks: self.shared.fallbacks(partition).into(),
-            deadline,
-            gate: None,
-            reader,
-            key,
-        };
+    /// Begins a read as an operation of its own.
+    fn fetch(&mut self, store: &mut dyn Store, read: Read) -> Result<(), StoreError> {
+        let (id, asks_all) = (self.shared.outbox.new_op(Owner::Fetch).number, read.asks_all);
+        self.shared.runs(read.reader.origin(), id);
+        let (partition, mut op) = (self.shared.partition_of(&read.key), FetchOp::new(&self.shared, read));
         let (mut primaries, me) = (self.shared.primaries(partition), self.shared.me());
         let is_missing = |p: &&Incarnation| **p != me && !self.shared.peers.is_reachable(**p);
         let missing: Vec<Incarnation> = primaries.iter().filter(is_missing).copied().collect();
@@ -307,7 +225,7 @@ impl Node {
             start.reads.begin(self.shared.now(), start.asked_with.as_ref().unwrap_or(&op.fold.context()));
         }
         primaries.retain(|p| *p != me);
-        if missing.is_empty() && self.may_ask_few(&op) {
+        if missing.is_empty() && !asks_all && op.may_ask_few(&self.shared, &self.hedge) {
             let count = op.reserve.fill(id, primaries, op.quorum.lacking() as usize);
             self.ask_reserve(store, &mut op, id, count)?;
         } else {
@@ -326,7 +244,8 @@ impl Node {
             self.ask_other(store, &mut op, id, joiner)?;
         }
         if op.is_local_shown {
-            self.shared.opened_in_batch(Owner::Fetch.op(id));
+            let record = self.is_owner(&op.key).then(|| store.id_of(&op.key.storage_key()));
+            self.shared.opened.push((Owner::Fetch.op(id), record.map(|id| self.shared.read_gate(store, id))));
         }
         if !missing.is_empty() {
             self.read_last_hopes(&mut op, id);
@@ -400,8 +319,8 @@ impl Node {
                     return self.end_fetch(id).map_or(Ok(()), |op| self.begin_put(store, *op));
                 }
                 if op.lacks_names(self.shared.wall_ms()) {
-                    let Some(op) = self.end_fetch(id) else { return Ok(()) };
-                    return self.fetch(store, op.reader.of_whole(), op.key, None, op.quorum.anew(&[]), op.deadline);
+                    let Some(read) = self.end_fetch(id).map(|op| op.into_read()) else { return Ok(()) };
+                    return self.fetch(store, Read { reader: read.reader.of_whole(), ..read });
                 }
                 if op.is_monotonic() && op.sliced.is_none() {
                     self.begin_monotonic(store, id)?;
@@ -432,12 +351,13 @@ impl Node {
         self.fetches.remove(&id)
     }
 
-    fn begin_put(&mut self, store: &mut dyn Store, op: FetchOp) -> Result<(), StoreError> {
+    fn begin_put(&mut self, store: &mut dyn Store, mut op: FetchOp) -> Result<(), StoreError> {
         match op.reader {
-            Reader::Put(mut start) => {
+            Reader::Put(start) => start.with_joined().try_for_each(|mut start| {
                 start.is_read_strict = op.quorum.achieved().is_strict;
-                self.put_read(store, *start, &op.fold, op.evidence)
-            }
+                // The evidence is about the first of them.
+                self.put_read(store, start, &op.fold, std::mem::take(&mut op.evidence))
+            }),
             Reader::Reclaim(expired_ms) => self.reclaim(store, &op.key, &op.fold, expired_ms),
             Reader::Client { .. } => Ok(()),
         }
@@ -463,16 +383,8 @@ impl Node {
 
     fn fail_fetch(&mut self, id: u64, failure: Failure) {
         let Some(op) = self.end_fetch(id) else { return };
-        match op.reader {
-            Reader::Client { token, .. } if !matches!(op.phase, Phase::Answered) => {
-                self.shared.outbox.reply(Release::Now, token, Err(failure));
-            }
-            Reader::Client { .. } | Reader::Reclaim(_) => {}
-            // This node may know the put as a retry although the client has not said so.
-            Reader::Put(start) if start.put.is_retry => {
-                self.shared.respond(start.origin, Release::Now, Err(failure.of_retry()))
-            }
-            Reader::Put(start) => self.shared.respond(start.origin, Release::Now, Err(failure)),
+        if !matches!(op.phase, Phase::Answered) {
+            op.reader.fail(&mut self.shared, failure);
         }
     }
 

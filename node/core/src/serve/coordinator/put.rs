@@ -33,13 +33,14 @@ use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
-use crate::data::applied::{self, AppliedPut, Earlier, Evidence};
+use crate::data::applied::{self, AppliedPut, Covered, Earlier, Evidence};
 use crate::data::causality::{Actor, Context, State};
 use crate::node::Node;
 use crate::serve::quorum::Quorum;
 use crate::serve::replica::{Local, applied_here, replica};
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Coordinator, Event, Failure, Intent, Origin, Put, Reply};
+use crate::shared::message::ForwardDigest;
 use crate::shared::outbox::Release;
 pub(crate) use copies::PutOp;
 use large::Ran;
@@ -67,6 +68,10 @@ pub(crate) struct PutStart {
     pub(crate) reads: Reads,
     /// The vector of this node's record, if its read has left that out of its fold (`get/large`).
     pub(crate) asked_with: Option<Context>,
+    /// The digest of the owner that has forwarded it, if that counts for its read.
+    pub(crate) sender_digest: Option<u64>,
+    /// The transactions that share its read (`get/join`).
+    pub(crate) joined: Vec<PutStart>,
     /// The reply that its write has computed, if any.
     reply: Option<Reply>,
 }
@@ -84,7 +89,17 @@ impl PutStart {
             began_ms,
             reads,
             asked_with: None,
+            sender_digest: None,
+            joined: Vec::new(),
             reply: None,
+        }
+    }
+
+    /// When it may be answered without a write. A transaction that only reads has seen nothing but its key.
+    fn release(&self, store: &dyn Store, shared: &Shared) -> Release {
+        match self.put.write.only_reads() && self.role == Role::Primary {
+            true => Release::After(shared.read_gate(store, store.id_of(&self.put.key.storage_key()))),
+            false => Release::AfterSync,
         }
     }
 
@@ -123,14 +138,14 @@ impl Node {
         if self.shared.leader().is_some() {
             return self.lead.put(&mut replica!(self, store), &mut self.forwards, origin, put, deadline);
         }
-        self.route_put(store, origin, put, context, deadline)
+        self.route_put(store, (origin, None), put, context, deadline)
     }
 
     /// Coordinates a checked put, or forwards it.
     pub(super) fn route_put(
         &mut self,
         store: &mut dyn Store,
-        origin: Origin,
+        (origin, digest): (Origin, Option<ForwardDigest>),
         put: Put,
         context: Context,
         deadline: Time,
@@ -152,12 +167,14 @@ impl Node {
         }
         match route {
             Route::Here(role) => {
-                self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline))?
+                let sender_digest = digest.and_then(|it| self.handover.accept_digest(&self.shared, &put.key, it));
+                let start = PutStart::new(&self.shared, origin, put, context, role, deadline);
+                self.coordinate(store, PutStart { sender_digest, ..start })?
             }
             Route::Forward(_) if matches!(origin, Origin::Forwarded { .. }) && !planted(Bug::ForwardsTwice) => {
                 self.shared.respond(origin, Release::Now, Err(Failure::NotResponsible))
             }
-            Route::Forward(to) => self.forwards.send_put(&mut self.shared, origin, put, to, deadline),
+            Route::Forward(to) => self.forwards.send_put(store, &mut self.shared, origin, put, to, deadline),
             Route::Later => self.shared.respond(origin, Release::Now, Err(Failure::NotReady(HANDOVER.to_owned()))),
             Route::Nowhere => self.shared.respond(origin, Release::Now, Err(unsent(&put))),
         }
@@ -186,7 +203,8 @@ impl Node {
         }
         // The read waits until a damaged record is healed.
         let Ok(local) = self.read_local(store, &start.put.key)? else { return self.fetch_for_put(store, start) };
-        let is_applied = !self.known_attempts(store, &start.put, &local.record.state)?.is_empty();
+        let is_applied =
+            !known_attempts(store, &self.shared, &self.covered, &start.put, &local.record.state)?.is_empty();
         start.put.is_retry |= is_applied;
         if is_applied && start.role == Role::Primary {
             return self.put_read(store, start, &State::default(), Evidence { was_applied: true, puts: Vec::new() });
@@ -204,7 +222,7 @@ impl Node {
         store: &mut dyn Store,
         mut start: PutStart,
         seen: &State,
-        mut evidence: Evidence,
+        evidence: Evidence,
     ) -> Result<(), StoreError> {
         let asked_with = start.asked_with.take();
         if let Some(vector) = &asked_with {
@@ -222,8 +240,32 @@ impl Node {
         let Some(local) = self.read_local(store, &start.put.key)?.ok().filter(has_vector) else {
             return self.fetch_for_put(store, start);
         };
+        self.put_found(store, start, local, seen, evidence)
+    }
+
+    /// Goes on after R owners have shown the same state as `local`, and none has a dedup record of the put.
+    pub(super) fn put_agreed(
+        &mut self,
+        store: &mut dyn Store,
+        mut start: PutStart,
+        local: Local,
+    ) -> Result<(), StoreError> {
+        start.reads.begin(self.shared.now(), &local.record.state.context());
+        let seen = if start.put.write.needs_merged_state() { State::default() } else { local.record.state.clone() };
+        self.put_found(store, PutStart { is_read_strict: true, ..start }, local, &seen, Evidence::default())
+    }
+
+    /// Decides what becomes of a put that has read. This node holds `local`.
+    fn put_found(
+        &mut self,
+        store: &mut dyn Store,
+        mut start: PutStart,
+        local: Local,
+        seen: &State,
+        mut evidence: Evidence,
+    ) -> Result<(), StoreError> {
         if evidence.was_applied || !planted(Bug::DoubledForwardRunsTwice) {
-            evidence.puts.extend(self.known_attempts(store, &start.put, &local.record.state)?);
+            evidence.puts.extend(known_attempts(store, &self.shared, &self.covered, &start.put, &local.record.state)?);
             evidence.puts.extend(applied::shown_in(seen, start.put.request));
         }
         let (earlier, found) = (evidence.judge(start.put.write.bytes()), [&local.record.state, seen]);
@@ -257,15 +299,6 @@ impl Node {
         };
         self.shared.respond(start.origin, Release::AfterSync, Err(failure));
         Ok(())
-    }
-
-    /// What this node knows of earlier attempts of `put`. It looks for covered ones only if there
-    /// may be any, so that most puts cost no read. `state`: what it holds of the key.
-    fn known_attempts(&self, store: &dyn Store, put: &Put, state: &State) -> Result<Vec<AppliedPut>, StoreError> {
-        if put.is_retry || self.covered.may_have(&put.key, put.request) {
-            return applied_here(store, &self.shared, &self.covered, &put.key, state, put.request);
-        }
-        Ok(applied::shown_in(state, put.request).collect())
     }
 
     /// Completes a put that an earlier attempt has applied. Its value may be covered by now, so the
@@ -319,9 +352,24 @@ impl Node {
             Ok(Saved { copy: None, reply }) => Ok(start.reply_without_write(reply, self.shared.me())),
             Err(failure) => Err(failure),
         };
-        self.shared.respond(start.origin, Release::AfterSync, answer);
+        self.shared.respond(start.origin, start.release(store, &self.shared), answer);
         Ok(())
     }
+}
+
+/// What this node knows of earlier attempts of `put`. It looks for covered ones only if there
+/// may be any, so that most puts cost no read. `state`: what it holds of the key.
+fn known_attempts(
+    store: &dyn Store,
+    shared: &Shared,
+    covered: &Covered,
+    put: &Put,
+    state: &State,
+) -> Result<Vec<AppliedPut>, StoreError> {
+    if put.is_retry || covered.may_have(&put.key, put.request) {
+        return applied_here(store, shared, covered, &put.key, state, put.request);
+    }
+    Ok(applied::shown_in(state, put.request).collect())
 }
 
 /// Why `context` names too much of which no state in `known` shows anything, if so. Anybody can invent

@@ -57,7 +57,8 @@ impl Lead {
         let mut reply =
             answer::shown(&get.key, &state, replica.shared.wall_ms(), replica.shared.cluster_id(), achieved);
         *reply.by() = replica.shared.signature(age_ms);
-        replica.shared.respond(origin, Release::AfterSync, Ok(reply));
+        let gate = replica.shared.read_gate(replica.store, replica.store.id_of(&get.key.storage_key()));
+        replica.shared.respond(origin, Release::After(gate), Ok(reply));
         Ok(())
     }
 

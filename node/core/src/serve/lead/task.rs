@@ -22,7 +22,7 @@ use super::lineage::{adopt_covered, is_outdated};
 use super::request::{Task, What};
 use super::version::{Expected, refusal};
 use super::{Lead, answer};
-use crate::base::id::{Incarnation, Key};
+use crate::base::id::{CommitNo, Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::StoreError;
 use crate::base::time::Time;
@@ -146,18 +146,20 @@ impl Lead {
         };
         let (fold, known_hash, replies, covered) = (local.record.state, local.hash, Vec::new(), Vec::new());
         let phase = Phase::Reading { fold, known_hash, replies, evidence, covered };
-        self.begin_phase(replica.shared, task, phase);
+        let record = matches!(task.what, What::Get).then(|| replica.store.id_of(&task.key.storage_key()));
+        let gate = record.map(|id| replica.shared.read_gate(replica.store, id));
+        self.begin_phase(replica.shared, task, phase, gate);
         Ok(())
     }
 
-    /// Gives a phase its number, and asks the members.
-    fn begin_phase(&mut self, shared: &mut Shared, task: Task, phase: Phase) {
+    /// Gives a phase its number, and asks the members. This node counts once `gate` is synced, or else the batch.
+    fn begin_phase(&mut self, shared: &mut Shared, task: Task, phase: Phase, gate: Option<CommitNo>) {
         let (id, again) = (shared.outbox.new_op(Owner::Lead).number, phase.again_at(shared));
         shared.runs(task.origin, id);
         self.busy.insert(task.key.clone(), id);
         shared.timers.set(Owner::Lead.op(id), task.deadline.min(again));
         self.ops.insert(id, Op { task, phase, again, damaged: BTreeSet::new() });
-        shared.opened_in_batch(Owner::Lead.op(id));
+        shared.opened.push((Owner::Lead.op(id), gate));
         self.ask_members(shared, id);
     }
 

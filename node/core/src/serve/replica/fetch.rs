@@ -62,7 +62,12 @@ pub(crate) fn answer_fetch(
         applied.extend(covered.newest_of(store, &fetch.key)?);
     }
     let reply = FetchReply { op: fetch.op, state: news, was_applied, as_fallback, applied: applied::encode(&applied) };
-    shared.outbox.send(Release::AfterSync, from, Message::FetchReply(reply));
+    // The store does not say when a hint or a dedup record was written.
+    let release = match as_fallback || !applied.is_empty() {
+        true => Release::AfterSync,
+        false => Release::After(shared.read_gate(store, store.id_of(&fetch.key.storage_key()))),
+    };
+    shared.outbox.send(release, from, Message::FetchReply(reply));
     Ok(Ok(()))
 }
 

@@ -168,7 +168,7 @@ impl<'a> Replica<'a> {
         });
         let is_same_epoch = own_epoch == record.own_epoch;
         record.own_epoch = own_epoch;
-        let covered = record.state.covered_by_merge(incoming);
+        let covered = if self.covered.is_kept_for(key) { record.state.covered_by_merge(incoming) } else { Vec::new() };
         let is_changed = record.state.merge(incoming);
         if self.shared.may_evict(key, &record.state) {
             if is_present {
@@ -277,9 +277,12 @@ impl<'a> Replica<'a> {
 
 /// The record of `key` as it is stored, if there is one.
 pub(crate) fn stored(store: &dyn Store, key: &Key) -> Loaded<Option<Stored>> {
-    let place = key.storage_key();
-    Ok(match store.record(&place)? {
-        Found::Whole(bytes) => Ok(Some(Stored::read(&place, bytes)?)),
+    stored_at(store, &key.storage_key())
+}
+
+fn stored_at(store: &dyn Store, place: &[u8]) -> Loaded<Option<Stored>> {
+    Ok(match store.record(place)? {
+        Found::Whole(bytes) => Ok(Some(Stored::read(place, bytes)?)),
         Found::Damaged(entry) if !planted(Bug::DamageIsAbsent) => Err(entry),
         _ => Ok(None),
     })
@@ -287,7 +290,12 @@ pub(crate) fn stored(store: &dyn Store, key: &Key) -> Loaded<Option<Stored>> {
 
 /// The record of `key`, or an empty one if there is none.
 pub(crate) fn load(store: &dyn Store, key: &Key) -> Loaded<Local> {
-    Ok(match stored(store, key)? {
+    load_at(store, &key.storage_key())
+}
+
+/// The same for a storage key.
+pub(crate) fn load_at(store: &dyn Store, place: &[u8]) -> Loaded<Local> {
+    Ok(match stored_at(store, place)? {
         Ok(Some(stored)) => Ok(Local { hash: stored.hash, record: stored.record()?, is_present: true }),
         Ok(None) => Ok(Local::default()),
         Err(entry) => Err(entry),

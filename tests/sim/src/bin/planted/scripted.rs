@@ -5,6 +5,15 @@ use driftkv_sim::invariants::Invariant;
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
 pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
+    (Bug::JoinsEarlierRead, Invariant::HonestQuorums, "increments_of_a_hot_key_share_a_read"),
+    (Bug::ReadSkipsLayoutSync, Invariant::NothingUnsyncedShows, "a_read_waits_for_the_layout_but_for_no_other_key"),
+    (Bug::BatchMissesOwnWrite, Invariant::RepliesAreExact, "two_increments_share_a_batch"),
+    (Bug::BatchIsNotRunning, Invariant::RepliesAreExact, "a_first_owner_stops_during_a_batched_read"),
+    (Bug::BatchIsNotBusy, Invariant::NothingIsRevived, "a_round_meets_the_batched_read_of_a_put"),
+    (Bug::BatchOutlivesItsRow, Invariant::MembersKeepTheRules, "a_row_changes_during_a_batched_read"),
+    (Bug::BatchIgnoresDedupRecords, Invariant::RetriesAreRecognised, "a_first_attempt_follows_a_cut_and_restarts"),
+    (Bug::DigestFromBeforeHandover, Invariant::RepliesAreExact, "a_digest_is_under_way_during_a_handover"),
+    (Bug::ForwardOutlivesRestart, Invariant::OneRequestOneWrite, "a_forward_arrives_again_after_a_restart"),
     (Bug::ReadGoesBySetting, Invariant::LastWriteWins, "a_region_keeps_siblings_again_after_a_conflict_of_times"),
     (Bug::RedisReadWithoutOwner, Invariant::OwnersAnswer, "only_a_fallback_hears_a_read_of_a_shared_redis_key"),
     (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, "a_disk_is_lost_while_a_row_names_all_members"),

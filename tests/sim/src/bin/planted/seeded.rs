@@ -16,6 +16,8 @@ pub const ROOM: &[(Bug, Invariant)] = &[
 /// The bugs, each with the invariant that catches it.
 pub const PLANTED: &[(Bug, Invariant)] = &[
     (Bug::EffectBeforeSync, Invariant::NothingUnsyncedShows),
+    (Bug::ReadSkipsItsSync, Invariant::NothingUnsyncedShows),
+    (Bug::DigestsNotCompared, Invariant::PromisesAreKept),
     (Bug::CoversUnseen, Invariant::AcknowledgedWritesStay),
     (Bug::LoneValue, Invariant::UnseenSiblingsStay),
     (Bug::EpochSurvivesCrash, Invariant::OneDotOneValue),
@@ -69,6 +71,7 @@ pub const LEADING: &[(Bug, Invariant)] = &[
 /// The same for the bugs that show only while members change.
 pub const MOVING: &[(Bug, Invariant)] = &[
     (Bug::RowsNotCompared, Invariant::MembersKeepTheRules),
+    (Bug::DigestOfOtherLayout, Invariant::MembersKeepTheRules),
     (Bug::CopiedBeforeAdoption, Invariant::MembersKeepTheRules),
     (Bug::ReaderAloneCounts, Invariant::CopiesAreKept),
     (Bug::ReplacementCountsAtOnce, Invariant::CopiesAreKept),

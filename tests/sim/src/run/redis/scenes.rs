@@ -3,6 +3,7 @@
 //! Source: docs/design.md, Redis keys.
 
 pub(in crate::run) mod expiries;
+pub(in crate::run) mod reads;
 
 use bytes::Bytes;
 use driftkv_core::effect::{Failure, Put, Reply};
@@ -238,7 +239,7 @@ fn only_a_fallback_hears_a_read(stage: &mut Stage) {
 fn a_first_owner_stops_during_an_increment(stage: &mut Stage) {
     let row = row(stage);
     run(stage, row[0], "INCRBY 1");
-    stage.world.lag(row[0], 60, |message| matches!(message, Message::FetchReply(_)));
+    stage.world.lag(row[0], 60, |message| matches!(message, Message::FetchReply(_) | Message::FetchBatchReply { .. }));
     let slow = Put::of_transaction(stage.map.clone(), &transaction("INCRBY 4"), stage.put().request);
     stage.post(row[0], &slow);
     stage.wait(5);

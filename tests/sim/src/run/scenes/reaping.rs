@@ -1,6 +1,6 @@
 //! Scripts for the reaping of plain keys. Source: docs/design.md, Reaping.
 
-use driftkv_core::effect::{Put, Reply};
+use driftkv_core::effect::{Intent, Put, Reply, Write};
 use driftkv_core::message::{Message, Purpose};
 
 use crate::invariants::Invariant;
@@ -8,6 +8,7 @@ use crate::run::stage::Stage;
 use crate::world::network::Cut;
 
 scenes! {
+    a_round_meets_the_batched_read_of_a_put: PlainFour,
     a_repair_crosses_each_drop: PlainFour,
     a_fallback_confirms_the_retry_of_a_put_whose_writer_was_reaped: PlainFour,
     a_rolled_back_disk_keeps_a_reaped_value: PlainFour,
@@ -62,4 +63,22 @@ fn a_rolled_back_disk_keeps_a_reaped_value(stage: &mut Stage) {
     for asked in [node, owner] {
         stage.read(asked, &stage.plain.clone());
     }
+}
+
+/// The clock of the coordinator stands still, so that its read stays in the batch.
+fn a_round_meets_the_batched_read_of_a_put(stage: &mut Stage) {
+    let (owners, put) = (stage.world.owners(0, &stage.plain), Put { r: 0, w: 0, ..stage.put() });
+    let [other, _, slow] = owners[..] else { return };
+    stage.world.lose(slow, |message| matches!(message, Message::FetchBatchReply { .. }));
+    stage.overwrite(other);
+    let delete = Put { write: Write::value(None), r: 0, w: 0, ..stage.put() };
+    stage.world.lose(slow, |message| matches!(message, Message::Reap(_)));
+    stage.write(other, &delete.with_intent(Intent::OverwriteAll));
+    stage.wait(1_000);
+    stage.world.stop_clock(slow);
+    stage.post(slow, &put.with_intent(Intent::OverwriteAll));
+    stage.wait(20);
+    stage.world.heal();
+    stage.wait(5_000);
+    stage.expect(Invariant::NothingIsRevived, !stage.state(other).is_empty(), "the key is not reaped during the read");
 }

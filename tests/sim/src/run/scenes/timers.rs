@@ -24,7 +24,7 @@ scenes! {
 }
 
 fn a_get_ends_at_its_deadline(stage: &mut Stage) {
-    stage.world.lose(0, |message| matches!(message, Message::FetchReply(_)));
+    stage.world.lose(0, |message| matches!(message, Message::FetchReply(_) | Message::FetchBatchReply { .. }));
     for timeout_ms in (30..110).step_by(7) {
         stage.post_get(0, Get { timeout_ms, ..get(stage) });
         within(stage, u64::from(timeout_ms), "a get fails", |stage| matches!(stage.world.replies[..], [(_, Err(_))]));

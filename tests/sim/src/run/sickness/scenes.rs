@@ -58,7 +58,7 @@ fn run(stage: &mut Stage, node: usize, text: &str) -> Option<Result<Reply, Failu
 /// An increment at `old` is slow to reach the others. After `change`, one at `new` must count it all the same.
 fn increment_across(stage: &mut Stage, (old, new): (usize, usize), change: impl FnOnce(&mut Stage)) {
     (0..3).for_each(|node| stage.world.lag(node, 100, |it| matches!(it, Message::Replicate(_))));
-    stage.world.lose(old, |it| matches!(it, Message::Fetch(_)));
+    stage.world.lose(old, |it| matches!(it, Message::Fetch(_) | Message::FetchBatch { .. }));
     let slow = command(stage, "INCRBY 16");
     stage.post(old, &slow);
     stage.wait(15);

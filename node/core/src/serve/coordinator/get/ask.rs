@@ -16,32 +16,38 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::node::Node;
 use crate::serve::coordinator::last_hopes;
+use crate::serve::hedge::Hedge;
 use crate::serve::replica::applied_here;
+use crate::shared::Shared;
 use crate::shared::message::{Fetch, Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Release;
 
-impl Node {
+impl FetchOp {
     /// Whether a read whose owners are all reachable may begin with R of them. It must have the time to ask
     /// the others one by one, and to hear the last.
-    pub(super) fn may_ask_few(&self, op: &FetchOp) -> bool {
-        let hedges_ms = self.hedge.delay_ms() * u64::from(self.shared.settings.cluster.replication_factor);
-        let may_miss_some = match &op.reader {
+    pub(super) fn may_ask_few(&self, shared: &Shared, hedge: &Hedge) -> bool {
+        let hedges_ms = hedge.delay_ms() * u64::from(shared.settings.cluster.replication_factor);
+        let may_miss_some = match &self.reader {
             Reader::Client { is_monotonic, .. } => {
-                !is_monotonic && (!op.is_watched() || planted(Bug::InterestAtAskedOnly))
+                !is_monotonic && (!self.is_watched() || planted(Bug::InterestAtAskedOnly))
             }
             Reader::Reclaim(_) => false,
             // These two always read, so it must be cheap. A retry looks for its first attempt everywhere.
             Reader::Put(start) => {
-                (start.put.write.is_timed() || op.key.has_items()) && !start.put.is_retry && start.role == Role::Primary
+                (start.put.write.is_timed() || self.key.has_items())
+                    && !start.put.is_retry
+                    && start.role == Role::Primary
             }
         };
         may_miss_some
-            && !self.shared.settings.gets_ask_all
-            && self.shared.moving(op.partition).is_empty()
-            && self.shared.now().plus(hedges_ms) < op.deadline
+            && !shared.settings.gets_ask_all
+            && shared.moving(self.partition).is_empty()
+            && shared.now().plus(hedges_ms) < self.deadline
     }
+}
 
+impl Node {
     /// Asks up to `count` owners of the reserve. One that has gone away meanwhile gets a stand-in, and
     /// does not count.
     pub(super) fn ask_reserve(

@@ -38,7 +38,7 @@ pub(super) fn is_refused(store: &dyn Store, shared: &mut Shared, token: u64, get
     (get.wanted == Wanted::Nothing && is_paged()).then(|| answer(shared, token)).is_some()
 }
 
-fn answer(shared: &mut Shared, token: u64) {
+pub(super) fn answer(shared: &mut Shared, token: u64) {
     let reply = Reply::Redis { outcome: Outcome::Large, achieved: Achieved::default(), by: None };
     shared.respond(Origin::Client(token), Release::Now, Ok(reply));
 }

@@ -5,14 +5,13 @@
 
 use bytes::Bytes;
 
-use super::Reader;
+use super::{Read, Reader};
 use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::data::causality::State;
 use crate::node::Node;
 use crate::serve::expired;
-use crate::serve::quorum::Quorum;
 use crate::serve::replica::replica;
 use crate::shared::Shared;
 use crate::shared::message::{Message, Purpose, Replicate};
@@ -22,9 +21,10 @@ impl Node {
     pub(crate) fn start_reclaim(&mut self, store: &mut dyn Store, key: Key, expired_ms: u64) -> Result<(), StoreError> {
         let owners = self.shared.primaries(self.shared.partition_of(&key));
         let reachable = owners.into_iter().filter(|owner| self.shared.reaches_disk(*owner)).count() as u32;
-        let needed = if planted(Bug::ReclaimsWithoutRead) { 1 } else { reachable.max(self.majority()) };
+        let needed =
+            if planted(Bug::ReclaimsWithoutRead) { 1 } else { reachable.max(self.shared.majority_of_owners()) };
         let deadline = self.shared.deadline(self.shared.now(), 0);
-        self.fetch(store, Reader::Reclaim(expired_ms), key, None, Quorum::new(needed, false), deadline)
+        self.fetch(store, Read::new(Reader::Reclaim(expired_ms), key, needed, deadline))
     }
 
     pub(crate) fn reclaims_under_way(&self) -> usize {

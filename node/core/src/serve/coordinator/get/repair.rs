@@ -27,7 +27,7 @@ impl Node {
     /// Fixes the fold, and makes sure that a majority of primaries holds it.
     pub(super) fn begin_monotonic(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
         let Some(partition) = self.fetches.get(&id).map(|op| op.partition) else { return Ok(()) };
-        let holders = Quorum::new(self.majority(), false).anew(self.shared.moving(partition));
+        let holders = Quorum::new(self.shared.majority_of_owners(), false).anew(self.shared.moving(partition));
         let others = self.shared.moving(partition).iter().filter_map(|slot| slot.other());
         let others: Vec<Incarnation> =
             others.filter(|node| *node != self.shared.me() || self.shared.stores(partition)).collect();

@@ -102,11 +102,7 @@ pub(super) fn run(
     if replica.shared.now() >= start.deadline {
         let failure = Quorum::new(start.put.w, replica.shared.is_sloppy()).failure(true, false);
         let is_applied = evidence.was_applied || !evidence.puts.is_empty();
-        return Ok(answer(
-            replica.shared,
-            start,
-            Err(if is_applied { failure.with_unknown_outcome() } else { failure }),
-        ));
+        return Ok(answer(replica, start, Err(if is_applied { failure.with_unknown_outcome() } else { failure })));
     }
     let Ok(Some(mut paged)) = take_paged(replica.store, replica.shared, key)? else { return Ok(Ran::NeedsWhole) };
     let (vector, outline) = (paged.pages.context(), paged.pages.slice(BTreeSet::new()));
@@ -156,14 +152,14 @@ fn write(
     let (slices, reply, cost) = match kinds::compute_on_slice(replica, attempt, (pages, index), actor) {
         Ok(Some(Computed { change: Some(slices), reply: Some(reply), cost })) => (slices, reply, cost),
         Ok(Some(Computed { reply: Some(reply), .. })) if start.put.write.only_reads() => {
-            return Err(answer(replica.shared, start, Ok(reply)));
+            return Err(answer(replica, start, Ok(reply)));
         }
         // Otherwise a repeated pop could find nothing while only one disk has the first.
         Ok(Some(Computed { reply: Some(reply), .. })) => {
             return Err(Ran::Copies(Box::new((Sent::probe(pages), reply)), Release::AfterSync));
         }
         Ok(_) => return Err(Ran::NeedsWhole),
-        Err(failure) => return Err(answer(replica.shared, start, Err(failure))),
+        Err(failure) => return Err(answer(replica, start, Err(failure))),
     };
     let nothing = State::default();
     if start.is_read_strict && start.reads.repeat(replica.shared, &start.put, [&slices.before, &nothing]) {
@@ -171,7 +167,7 @@ fn write(
     }
     if !replica.shared.paged.has_room_for_puts() {
         let why = "the writes of large keys that are under way take too much memory; try again".to_owned();
-        return Err(answer(replica.shared, start, Err(Failure::NotReady(why))));
+        return Err(answer(replica, start, Err(Failure::NotReady(why))));
     }
     let mut pages = pages.clone();
     let (patch, edited) = match slices.covers_rest {
@@ -182,7 +178,7 @@ fn write(
     let admitted = cost.admit(replica, &start.put, basis);
     match admitted.and_then(|_| replica.admission.log.admit(&start.put.key, edited.changes.size())) {
         Ok(()) => Ok(Written { actor, slices, pages, patch, edited, reply }),
-        Err(failure) => Err(answer(replica.shared, start, Err(failure))),
+        Err(failure) => Err(answer(replica, start, Err(failure))),
     }
 }
 
@@ -201,8 +197,8 @@ fn save(replica: &mut Replica, put: &Put, old: Paged, written: Written) -> Ran {
     Ran::Copies(Box::new((copy, reply)), release)
 }
 
-fn answer(shared: &mut Shared, start: &PutStart, outcome: Result<Reply, Failure>) -> Ran {
+fn answer(Replica { store, shared, .. }: &mut Replica, start: &PutStart, outcome: Result<Reply, Failure>) -> Ran {
     let outcome = outcome.map(|reply| start.reply_without_write(Some(reply), shared.me()));
-    shared.respond(start.origin, Release::AfterSync, outcome);
+    shared.respond(start.origin, start.release(&**store, shared), outcome);
     Ran::Answered
 }

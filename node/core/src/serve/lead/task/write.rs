@@ -97,7 +97,7 @@ impl Lead {
         is_new: bool,
     ) {
         let holders = BTreeSet::new();
-        self.begin_phase(shared, task, Phase::Writing { state, encoded, applied, holders, answer, is_new });
+        self.begin_phase(shared, task, Phase::Writing { state, encoded, applied, holders, answer, is_new }, None);
     }
 
     pub(super) fn answer_if_written(&mut self, replica: &mut Replica, id: u64) -> Result<(), StoreError> {

@@ -109,7 +109,9 @@ pub fn a_cut_interrupts_a_pause(stage: &mut Stage) {
 /// Nobody writes any more, but a read is under way at every moment. So no round for idle keys succeeds.
 pub fn a_map_is_always_being_read(stage: &mut Stage) {
     let first_bytes = grow_by_rollouts(stage);
-    (0..3).for_each(|node| stage.world.lag(node, 60, |message| matches!(message, Message::FetchReply(_))));
+    (0..3).for_each(|node| {
+        stage.world.lag(node, 60, |message| matches!(message, Message::FetchReply(_) | Message::FetchBatchReply { .. }))
+    });
     let get = Get {
         key: stage.map.clone(),
         mode: ReadMode::Eventual,

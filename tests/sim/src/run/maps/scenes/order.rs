@@ -82,7 +82,7 @@ pub fn a_later_write_arrives_during_the_read_of_a_first_attempt(stage: &mut Stag
     let values = [(); 2].map(|()| stage.put());
     let fields = [Wish::Remove, Wish::Put].map(|wish| stage.update(&[(0, wish)]));
     for [late, later] in [values.clone(), fields].map(|puts| puts.map(strict)) {
-        stage.world.lag(0, 90, |message| matches!(message, Message::FetchReply(_)));
+        stage.world.lag(0, 90, |message| matches!(message, Message::FetchReply(_) | Message::FetchBatchReply { .. }));
         stage.world.lose(0, is_state);
         stage.post(0, &late);
         stage.wait(10);

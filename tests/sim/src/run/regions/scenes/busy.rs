@@ -51,7 +51,8 @@ pub(super) fn a_busy_map_drains_slowly_in_two_regions(stage: &mut Stage) {
         add(stage, node);
         stage.wait(30);
     }
-    let is_read: fn(&Message) -> bool = |message| matches!(message, Message::FetchReply(_));
+    let is_read: fn(&Message) -> bool =
+        |message| matches!(message, Message::FetchReply(_) | Message::FetchBatchReply { .. });
     (0..6).for_each(|node| stage.world.lag(node, 100, is_read));
     let dots = |stage: &Stage| stage.world.state(0, &counter()).dots().count();
     let before = dots(stage);

@@ -51,6 +51,7 @@ fn a_put_with_a_time_reads_a_fallback_and_writes_the_owners(stage: &mut Stage) {
         (owners[0], (0..4).find(|node| !owners.contains(node)).expect("four nodes and three copies"));
     stage.world.lose(fallback, |message| matches!(message, Message::Replicate(_)));
     stage.world.lose(owner, |message| matches!(message, Message::FetchReply(it) if !it.as_fallback));
+    stage.world.lose(owner, |message| matches!(message, Message::FetchBatchReply { .. }));
     stage.put_shared(owner, &plain());
     let achieved = stage.world.replies.pop().and_then(|(_, outcome)| Some(outcome.ok()?.achieved().clone()));
     let is_sloppy = achieved.as_ref().is_some_and(|it| it.primaries >= 2 && !it.is_strict);
