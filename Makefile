@@ -67,9 +67,9 @@ bench: ## three durable nodes under load beside a calibration of this machine: B
 	cargo build --release --locked -p driftkv-node -p driftkv-bench --bin driftkv-node --bin bench
 	@"$${CARGO_TARGET_DIR:-target}/release/bench"
 
-race: ## the same keys and values on driftkv, etcd, Cassandra and Valkey in turn: RACE_SECONDS=10 of each loop, RACE_PEERS='etcd cassandra valkey'; ONLY=redis races Valkey alone; ONLY=grow, nodes, export, start, overwrite or cold measures driftkv alone
+race: ## this build, the last release, etcd and Valkey in turn: RACE_ROUNDS=7 of RACE_SECONDS=2; ONLY=calls or redis runs one half, and ONLY=latencies adds Cassandra; ONLY=grow, nodes, export, start, overwrite or cold measures driftkv alone
 	cargo build --release --locked -p driftkv-node -p driftkv-bench --features driftkv-bench/race --bin driftkv-node --bin race
-	@"$${CARGO_TARGET_DIR:-target}/release/race"
+	@DRIFTKV_RELEASED=$$([ -n "$$RACE_EARLIER" ] || tests/released/build --release) && export DRIFTKV_RELEASED && "$${CARGO_TARGET_DIR:-target}/release/race"
 
 .PHONY: test-long-upgrades test-long-seeds test-long-caches test-long-rest
 test-long: test-long-upgrades test-long-rest test-long-seeds test-long-caches ## for hours, much more of what chance decides: seeds, storms, crashes of the log, mutated input, histories, pairs and faults of the operator; also the upgrades from release 0.3.0

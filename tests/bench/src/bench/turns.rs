@@ -1,12 +1,13 @@
-//! Compares two things that take turns. The speed of a shared machine changes within minutes, so only the two loops
+//! Compares things that take turns. The speed of a shared machine changes within minutes, so only the loops
 //! of one round can be compared. A result is the median of the ratios of all rounds.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
 
 /// What each round measured: first for the base, then for what is compared with it.
-pub struct Turns<T>(Vec<[T; 2]>);
+pub struct Turns<T>(Vec<Vec<T>>);
 
 /// One figure of both sides.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -25,26 +26,38 @@ pub struct Comparison {
 
 impl<T> Turns<T> {
     /// Calls `measure` once a round with 0 for the base, and once with 1. The side that begins alternates.
-    pub async fn take(rounds: u32, mut measure: impl AsyncFnMut(usize) -> T) -> Turns<T> {
+    pub async fn take(rounds: u32, measure: impl AsyncFnMut(usize) -> T) -> Turns<T> {
+        Turns::take_among(2, rounds, measure).await
+    }
+
+    /// The same for any number of sides. The first two change places, so each follows the others equally often.
+    pub async fn take_among(sides: usize, rounds: u32, mut measure: impl AsyncFnMut(usize) -> T) -> Turns<T> {
         let mut all = Vec::new();
-        for round in 0..rounds.max(1) as usize {
-            let first = round % 2;
-            let mut both = [measure(first).await, measure(1 - first).await];
-            both.rotate_left(first);
-            all.push(both);
+        for round in 0..rounds.max(1) {
+            let mut measured = BTreeMap::new();
+            for turn in 0..sides {
+                let side = if round % 2 == 1 && turn < 2 { 1 - turn } else { turn };
+                measured.insert(side, measure(side).await);
+            }
+            all.push(measured.into_values().collect());
         }
         Turns(all)
     }
 
     /// Compares one figure.
     pub fn compare(&self, figure: impl Fn(&T) -> f64) -> Comparison {
-        let sorted = |of: &dyn Fn(&[T; 2]) -> f64| {
+        self.compare_sides([0, 1], figure)
+    }
+
+    /// Compares one figure of two sides, of which the first is the base.
+    pub fn compare_sides(&self, sides: [usize; 2], figure: impl Fn(&T) -> f64) -> Comparison {
+        let sorted = |of: &dyn Fn(&Vec<T>) -> f64| {
             let mut all: Vec<f64> = self.0.iter().map(of).collect();
             all.sort_by(f64::total_cmp);
             all
         };
-        let [base, other] = [0, 1].map(|side| median(&sorted(&|round| figure(&round[side]))));
-        let ratios = sorted(&|[base, other]| figure(other) / figure(base));
+        let [base, other] = sides.map(|side| median(&sorted(&|round| figure(&round[side]))));
+        let ratios = sorted(&|round| figure(&round[sides[1]]) / figure(&round[sides[0]]));
         Comparison { base, other, ratio: median(&ratios), ratio_min: ratios[0], ratio_max: ratios[ratios.len() - 1] }
     }
 }

@@ -1,13 +1,15 @@
-//! `make race` sends the same load to driftkv and to other stores, one after the other on this
-//! machine, and prints how they compare. It writes its results to `target/race.json`. `RACE_PEERS`
-//! names the other stores (`etcd cassandra valkey`). `RACE_SECONDS` is the length of each loop (10),
-//! `RACE_KINDS` which operations the loops send (`puts gets half`), and `RACE_IN_FLIGHT` how many
-//! they have in flight (`1 64 256`). `RACE_KEYS` is the number of keys (100000), `RACE_VALUE_BYTES`
-//! the length of a value (1024), and `RACE_NODES` the number of nodes of driftkv (3 at least).
-//! `RACE_WARMUP_SECONDS` is how long Cassandra works before it is measured (900).
+//! `make race` sends the same load to this build, an earlier one and another store, and prints how they compare.
+//! They take turns for `RACE_ROUNDS` rounds (7) of `RACE_SECONDS` (2). `ONLY=calls` runs just `put` and `get`, and
+//! `ONLY=redis` just the Redis API. `RACE_ROWS='GET|hot key'` chooses rows by parts of their titles.
 //!
-//! Valkey is compared with the Redis API, under the load of `valkey-benchmark`. The two take turns for `RACE_ROUNDS`
-//! rounds (3) of `RACE_SECONDS` (3), and the results are only printed. `ONLY=redis` runs just this part.
+//! `RACE_PEERS` names the other stores (`etcd cassandra valkey`). `RACE_KEYS` is the number of keys (100000),
+//! `RACE_VALUE_BYTES` the length of a value (1024), and `RACE_NODES` the number of nodes of driftkv (3 at least).
+//! With `RACE_NOISE=1`, the earlier build races itself.
+//!
+//! `ONLY=latencies` runs driftkv, etcd and Cassandra one after the other. It adds latencies, memory and written bytes,
+//! and writes them to `target/race.json`. `RACE_SECONDS` is the length of each loop (10), `RACE_KINDS` which operations
+//! the loops send (`puts gets half`), and `RACE_IN_FLIGHT` how many they have in flight (`1 64 256`).
+//! `RACE_WARMUP_SECONDS` is how long Cassandra works before it is measured (900).
 //!
 //! The other values of `ONLY` measure driftkv alone:
 //!
@@ -21,7 +23,7 @@
 //!
 //! In the first four, both sides take turns for `RACE_ROUNDS` rounds (9, and 3 for `start`) of `RACE_SECONDS` (2).
 //! The earlier node is the program that `RACE_EARLIER` names, or else that in the folder `DRIFTKV_RELEASED`.
-//! `tests/released/build --release` makes such a folder.
+//! `make race` builds that from the last release.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -29,17 +31,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftkv_bench::bench::runs::Kind;
+use driftkv_bench::race::calls::calls;
 use driftkv_bench::race::cassandra::Cassandra;
-use driftkv_bench::race::driftkv::Driftkv;
+use driftkv_bench::race::driftkv::{Calls, Driftkv};
 use driftkv_bench::race::etcd::Etcd;
 use driftkv_bench::race::export::export;
 use driftkv_bench::race::laps::{Course, Rounds, Until};
+use driftkv_bench::race::plan::Plan;
 use driftkv_bench::race::redis::redis;
 use driftkv_bench::race::starts::starts;
 use driftkv_bench::race::store::Store;
 use driftkv_bench::race::table::{Entrant, compared, measured};
 use driftkv_bench::race::{flat, lone};
-use driftkv_harness::cluster::Shape;
+use driftkv_harness::cluster::{Shape, node_binary};
 
 /// The stores that driftkv can be compared with.
 const PEERS: [&str; 3] = ["etcd", "cassandra", "valkey"];
@@ -146,40 +150,67 @@ async fn measure_store(part: &str) -> Result<String, Failure> {
         "start" => starts(course(10_000_000, 100, 100)?, count(3)?, &earlier()?).await,
         "overwrite" => lone::overwrite(course(100_000, 1_024, 100)?, time(10)?, &earlier()?).await,
         "cold" => lone::cold(course(1_000_000, 1_024, 100)?, time(10)?, &earlier()?).await,
-        _ => return Err(format!("ONLY takes redis, grow, nodes, export, start, overwrite or cold, not {part}").into()),
+        _ => {
+            return Err(format!(
+                "ONLY takes calls, redis, latencies, grow, nodes, export, start, overwrite or cold, not {part}"
+            )
+            .into());
+        }
     })
 }
 
-async fn race_valkey() -> Result<(), Failure> {
-    let keys = number("RACE_KEYS", 100_000)?.max(1);
-    let course = Course { keys, value_bytes: number("RACE_VALUE_BYTES", 1_024)? as usize };
-    let time = Duration::from_secs(number("RACE_SECONDS", 3)?.max(1));
-    Ok(redis(course, Rounds { count: number("RACE_ROUNDS", 3)?.clamp(1, 1_000) as u32, time }).await?)
+fn words(name: &str, default: &str, separator: char) -> Vec<String> {
+    env::var(name).unwrap_or_else(|_| default.to_owned()).split(separator).map(str::to_owned).collect()
+}
+
+fn plan() -> Result<Plan, Failure> {
+    let mut peers = words("RACE_PEERS", &PEERS.join(" "), ' ');
+    peers.retain(|peer| !peer.is_empty());
+    if let Some(other) = peers.iter().find(|peer| !PEERS.contains(&peer.as_str())) {
+        return Err(format!("RACE_PEERS takes {}, not {other}", PEERS.join(", ")).into());
+    }
+    let (keys, value_bytes) = (number("RACE_KEYS", 100_000)?.max(256), number("RACE_VALUE_BYTES", 1_024)? as usize);
+    let time = Duration::from_secs(number("RACE_SECONDS", 2)?.max(1));
+    Ok(Plan {
+        course: Course { keys, value_bytes },
+        rounds: Rounds { count: number("RACE_ROUNDS", 7)?.clamp(1, 1_000) as u32, time },
+        nodes: number("RACE_NODES", 3)?.max(3) as usize,
+        programs: [if number("RACE_NOISE", 0)? > 0 { earlier()? } else { node_binary() }, earlier()?],
+        peers,
+        rows: words("RACE_ROWS", "", '|'),
+    })
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
-    if let Some(part) = env::var("ONLY").ok().filter(|part| !part.is_empty()) {
-        if part == "redis" {
-            return race_valkey().await;
+    match env::var("ONLY").unwrap_or_default().as_str() {
+        part @ ("" | "calls" | "redis") => {
+            let plan = plan()?;
+            println!("{} values of {} bytes, {}", plan.course.keys, plan.course.value_bytes, plan.rounds);
+            println!("`us` is the processor time of all servers for one request.");
+            if part != "redis" {
+                calls(&plan).await?;
+            }
+            if part != "calls" {
+                redis(&plan).await?;
+            }
         }
-        println!("{}", measure_store(&part).await?);
-        return Ok(());
+        "latencies" => latencies(plan()?).await?,
+        part => println!("{}", measure_store(part).await?),
     }
-    let (seconds, keys) = (number("RACE_SECONDS", 10)?.max(1), number("RACE_KEYS", 100_000)?.max(1));
-    let warmup = Duration::from_secs(number("RACE_WARMUP_SECONDS", 900)?);
-    let (value_bytes, nodes) = (number("RACE_VALUE_BYTES", 1_024)? as usize, number("RACE_NODES", 3)?.max(3) as usize);
-    let course = Course { keys, value_bytes };
+    Ok(())
+}
+
+async fn latencies(Plan { course, nodes, peers, .. }: Plan) -> Result<(), Failure> {
+    let (seconds, warmup) =
+        (number("RACE_SECONDS", 10)?.max(1), Duration::from_secs(number("RACE_WARMUP_SECONDS", 900)?));
     let in_flight = in_flight("1 64 256")?;
     let race = Race { course, kinds: kinds()?, in_flight, lap: Duration::from_secs(seconds), warmup };
-    println!("{value_bytes}-byte values, {keys} keys, {seconds} s a loop\n");
-    let peers = env::var("RACE_PEERS").unwrap_or_else(|_| PEERS.join(" "));
-    if let Some(other) = peers.split_whitespace().find(|peer| !PEERS.contains(peer)) {
-        return Err(format!("RACE_PEERS takes {}, not {other}", PEERS.join(", ")).into());
-    }
-    let ours = race.run("driftkv", Driftkv::start(keys, Shape::of(nodes)).await, Duration::ZERO).await?;
+    println!("{}-byte values, {} keys, {seconds} s a loop\n", course.value_bytes, course.keys);
+    let ours = Driftkv::start(course.keys, Shape::of(nodes), Calls::Ordinary).await;
+    let ours = race.run("driftkv", ours, Duration::ZERO).await?;
     let mut others = Vec::new();
-    for peer in peers.split_whitespace().filter(|peer| *peer != "valkey") {
+    for peer in peers.iter().filter(|peer| *peer != "valkey") {
         match race.run_peer(peer).await {
             Ok(entrant) => others.push(entrant),
             Err(why) => println!("without {peer}: {why}\n"),
@@ -189,11 +220,5 @@ async fn main() -> Result<(), Failure> {
         println!("{}\n", compared(&ours, other));
     }
     others.insert(0, ours);
-    save(&others)?;
-    if peers.split_whitespace().any(|peer| peer == "valkey")
-        && let Err(why) = race_valkey().await
-    {
-        println!("without valkey: {why}");
-    }
-    Ok(())
+    save(&others)
 }

@@ -53,7 +53,7 @@ async fn call(member: &Channel, method: &'static str, asked: Asked) -> Result<An
 
 /// Three members of etcd.
 pub struct Etcd {
-    processes: Processes,
+    pub(super) processes: Processes,
     version: String,
     members: Vec<Channel>,
 }

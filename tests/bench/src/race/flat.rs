@@ -10,7 +10,7 @@ use std::time::Duration;
 use driftkv_harness::cluster::{Cluster, Shape};
 use driftkv_harness::usage::Usage;
 
-use super::driftkv::Driftkv;
+use super::driftkv::{Calls, Driftkv};
 use super::laps::{Course, Lap, Rounds, Until};
 use super::lone::{self, IN_FLIGHT, MIB, alone, directory_mib, prefilled};
 use crate::bench::runs::Kind;
@@ -73,7 +73,8 @@ impl Scaled {
     async fn start(course: Course, nodes: usize) -> Scaled {
         let scale = |of_three: u64| of_three * nodes as u64 / 3;
         let course = Course { keys: scale(course.keys), ..course };
-        let store = Driftkv::start(course.keys, Shape { partitions: PARTITIONS, ..Shape::of(nodes) }).await;
+        let store =
+            Driftkv::start(course.keys, Shape { partitions: PARTITIONS, ..Shape::of(nodes) }, Calls::Sessions).await;
         let scaled = Scaled { store: Arc::new(store), course, nodes, in_flight: scale(IN_FLIGHT) };
         scaled.lap(Kind::Puts, Until::Filled).await;
         scaled

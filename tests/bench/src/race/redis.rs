@@ -1,5 +1,5 @@
-//! The race of the Redis API. `valkey-benchmark` sends the same commands to three nodes of driftkv
-//! and to Valkey with two replicas, and the two take turns.
+//! The race of the Redis API. `valkey-benchmark` sends the same commands to two builds of driftkv
+//! and to Valkey with two replicas, and all take turns.
 //! Operations are counted at the servers, because the benchmark takes each `WAITAOF` for one too.
 //!
 //! - `servers`: starts the stores, and reads their counts.
@@ -8,62 +8,46 @@
 mod benchmark;
 mod servers;
 
-use self::benchmark::{Benchmark, Command, Measured, Traffic};
+use self::benchmark::{Benchmark, Command, Traffic};
 use self::servers::{Durability, Server};
-use super::laps::{Course, Rounds};
-use crate::bench::turns::Turns;
+use super::plan::Plan;
 
-const HEAD: &str =
-    "command  traffic           driftkv/s   Valkey/s  ratio  range         driftkv us  Valkey us  target";
+const COMMANDS: [(Command, &str); 4] =
+    [(Command::Set, "SET"), (Command::OrderedSet, "SET with Counters"), (Command::Incr, "INCR"), (Command::Get, "GET")];
+const VALKEYS: [(Durability, &str); 2] =
+    [(Durability::TwoDisks, "Valkey, 2 disks"), (Durability::Defaults, "Valkey, no disk")];
 
-/// Runs the race beside a Valkey that waits for two disks, and beside one with its defaults.
-/// Prints each line as soon as it is known.
-pub async fn redis(course: Course, rounds: Rounds) -> Result<(), String> {
-    let benchmark = Benchmark { programs: servers::programs()?, course };
-    let (keys, value_bytes) = (course.keys, course.value_bytes);
-    println!("valkey-benchmark: 64 connections, {keys} values of {value_bytes} bytes and as many counters, {rounds}");
-    println!("`us` is the processor time of all three servers for one command.");
-    let ours = Server::driftkv().await;
-    benchmark.fill(&ours).await?;
-    println!("{}", ours.settings);
-    for durability in [Durability::TwoDisks, Durability::Defaults] {
+/// Runs the race beside the earlier node, a Valkey that waits for two disks, and one with its defaults.
+/// Prints each row as soon as it is known.
+pub async fn redis(plan: &Plan) -> Result<(), String> {
+    let of =
+        |traffic: Traffic| COMMANDS.map(|(command, name)| (format!("{name}, {}", traffic.name()), command, traffic));
+    let rows = [Traffic::Plain, Traffic::Pipelined, Traffic::HotKey, Traffic::Single].into_iter().flat_map(of);
+    let rows = Vec::from_iter(rows.filter(|(title, ..)| plan.has_row(title)));
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let benchmark = Benchmark { programs: servers::programs()?, course: plan.course };
+    let (mut servers, mut peers) = (Vec::new(), Vec::new());
+    for shape in plan.shapes() {
+        servers.push(Server::driftkv(shape).await);
+    }
+    println!("\nvalkey-benchmark with 64 connections\n{}", servers[0].settings);
+    for (durability, name) in VALKEYS.into_iter().filter(|_| plan.has_peer("valkey")) {
         let valkey = Server::valkey(&benchmark.programs, durability).await?;
-        benchmark.fill(&valkey).await?;
-        println!("\n{}\n{HEAD}", valkey.settings);
-        for traffic in [Traffic::Plain, Traffic::Pipelined, Traffic::HotKey] {
-            for command in [Command::Set, Command::OrderedSet, Command::Incr, Command::Get] {
-                let run = async |side: usize| {
-                    let measured = benchmark.run([&valkey, &ours][side], command, traffic, rounds.time).await;
-                    measured.unwrap_or_else(|why| panic!("{why}"))
-                };
-                let turns = Turns::take(rounds.count, run).await;
-                let has_target = durability == Durability::TwoDisks && traffic == Traffic::Plain;
-                println!("{}", row(command, traffic, &turns, has_target));
-            }
-        }
+        println!("{}", valkey.settings);
+        servers.push(valkey);
+        peers.push(name);
+    }
+    for server in &servers {
+        benchmark.fill(server).await?;
+    }
+    for (title, command, traffic) in rows {
+        let measure = async |side: usize| {
+            let measured = benchmark.run(&servers[side], command, traffic, plan.rounds.time).await;
+            measured.unwrap_or_else(|why| panic!("{why}"))
+        };
+        plan.print_row(&title, &peers, measure).await;
     }
     Ok(())
-}
-
-fn row(command: Command, traffic: Traffic, turns: &Turns<Measured>, has_target: bool) -> String {
-    let (rate, cpu) = (turns.compare(|run| run.ops_per_s), turns.compare(|run| run.cpu_us_per_op));
-    let least = if command == Command::Set { 0.8 } else { 0.5 };
-    let verdict = if rate.ratio >= least { "met" } else { "NOT met" };
-    let target = if has_target && command != Command::OrderedSet {
-        format!("  at least {least}: {verdict}")
-    } else {
-        String::new()
-    };
-    format!(
-        "{:<7}  {:<16}  {:>9.0}  {:>9.0}  {:>5.2}  {:.2} to {:.2}  {:>10.1}  {:>9.1}{target}",
-        if command == Command::OrderedSet { "SET*" } else { command.name() },
-        traffic.name(),
-        rate.other,
-        rate.base,
-        rate.ratio,
-        rate.ratio_min,
-        rate.ratio_max,
-        cpu.other,
-        cpu.base,
-    )
 }

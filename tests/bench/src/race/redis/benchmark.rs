@@ -10,6 +10,7 @@ use futures_util::future::try_join_all;
 
 use super::servers::Server;
 use crate::race::laps::Course;
+use crate::race::plan::Measured;
 
 const CONNECTIONS: usize = 64;
 const PIPELINE: usize = 16;
@@ -33,12 +34,8 @@ pub enum Traffic {
     Pipelined,
     /// All connections use the same key.
     HotKey,
-}
-
-/// What one loop measured.
-pub struct Measured {
-    pub ops_per_s: f64,
-    pub cpu_us_per_op: f64,
+    /// There is only one connection.
+    Single,
 }
 
 /// The load of the race.
@@ -76,6 +73,7 @@ impl Traffic {
             Self::Plain => "random keys",
             Self::Pipelined => "pipelines of 16",
             Self::HotKey => "one hot key",
+            Self::Single => "one in flight",
         }
     }
 }
@@ -86,7 +84,8 @@ impl Benchmark {
         let keys = self.course.keys;
         for command in [Command::Set, Command::OrderedSet, Command::Incr] {
             let (database, words) = (command.database(), command.words());
-            let arguments = format!("-c {CONNECTIONS} -n {keys} -r {keys} --dbnum {database} --sequential -- {words}");
+            let arguments =
+                format!("-c {PIPELINE} -P {PIPELINE} -n {keys} -r {keys} --dbnum {database} --sequential -- {words}");
             self.call(server.addresses[0], arguments).await?;
         }
         if server.needs_waitaof {
@@ -116,12 +115,17 @@ impl Benchmark {
         };
         let sent = format!("--dbnum {} {sent}", command.database());
         let (nodes, seconds) = (server.addresses.len(), time.as_secs());
-        let calls = server.addresses.iter().enumerate().map(|(index, address)| {
-            let connections = (CONNECTIONS + index) / nodes;
+        let total = if traffic == Traffic::Single { 1 } else { CONNECTIONS };
+        let shares = server.addresses.iter().enumerate().map(|(index, address)| ((total + index) / nodes, address));
+        let calls = shares.filter(|(connections, _)| *connections > 0).map(|(connections, address)| {
             // By default the seed comes from the time, so processes that start together might use the same keys.
             let seed: u16 = rand::random();
             self.call(*address, format!("-c {connections} --duration {seconds} -r {keys} --seed {seed} {sent}"))
         });
+        if traffic != Traffic::HotKey {
+            server.warm_cache();
+        }
+        let messages = server.messages().await;
         let (counted, used) = (server.count(command).await?, Usage::read_all(&server.pids()));
         let began = Instant::now();
         try_join_all(calls).await?;
@@ -130,8 +134,9 @@ impl Benchmark {
         if ops == 0.0 {
             return Err(format!("no {} was counted by {}", command.name(), server.settings));
         }
+        let messages_per_op = (server.messages().await - messages) / ops;
         server.settle().await;
-        Ok(Measured { ops_per_s: ops / took, cpu_us_per_op: used.cpu_us as f64 / ops })
+        Ok(Measured { messages_per_op, ops_per_s: ops / took, cpu_us_per_op: used.cpu_us as f64 / ops })
     }
 
     async fn call(&self, address: SocketAddr, arguments: String) -> Result<(), String> {

@@ -10,6 +10,7 @@ use driftkv_harness::page::Page;
 use driftkv_load::resp::Connection;
 
 use super::benchmark::Command;
+use crate::race::plan::{messages_of, warm_cache};
 use crate::race::processes::Processes;
 
 const SETTLE_MAX: Duration = Duration::from_secs(120);
@@ -49,20 +50,19 @@ pub fn programs() -> Result<PathBuf, String> {
 }
 
 impl Server {
-    /// Starts three nodes with the default quorums.
-    pub async fn driftkv() -> Self {
+    /// Starts a cluster with the default quorums.
+    pub async fn driftkv(shape: Shape) -> Self {
         // Only with ManyKeys do the writes of a pipeline overlap.
         let databases = ["0,bucket=values,allow=ManyKeys", "1,bucket=counters,allow=Counters+ManyKeys"];
-        let cluster = Cluster::start(Shape::of(3).with_redis(&databases)).await;
+        let cluster = Cluster::start(shape.with_redis(&databases)).await;
         cluster.all_reach_each_other().await;
         let addresses: Vec<SocketAddr> =
-            (0..3).map(|node| cluster.redis_address(node).parse().expect("an address")).collect();
+            (0..cluster.nodes.len()).map(|node| cluster.redis_address(node).parse().expect("an address")).collect();
         for address in &addresses {
             within(SETTLE_MAX, "the Redis API listens", async || Connection::open(address).await.ok()).await;
         }
-        let version = env!("CARGO_PKG_VERSION");
-        let settings =
-            format!("driftkv {version}: 3 nodes, N=3, R=W=2, with ManyKeys; INCR and SET* also with Counters");
+        let (version, nodes) = (env!("CARGO_PKG_VERSION"), addresses.len());
+        let settings = format!("driftkv {version}: {nodes} nodes, N=3, R=W=2, with ManyKeys; INCR also with Counters");
         Self { settings, addresses, needs_waitaof: false, nodes: Nodes::Driftkv(Box::new(cluster)) }
     }
 
@@ -94,6 +94,13 @@ impl Server {
         Ok(Self { settings, addresses: vec![primary], needs_waitaof, nodes: Nodes::Valkey(processes, servers) })
     }
 
+    /// Valkey reads no files.
+    pub fn warm_cache(&self) {
+        if let Nodes::Driftkv(cluster) = &self.nodes {
+            warm_cache(cluster.nodes.iter().map(|node| node.data.as_path()));
+        }
+    }
+
     pub fn pids(&self) -> Vec<u32> {
         match &self.nodes {
             Nodes::Driftkv(cluster) => cluster.pids(),
@@ -114,6 +121,11 @@ impl Server {
             sum += Page::fetch(cluster, node).await.samples("driftkv_operations_total", &labels).iter().sum::<f64>();
         }
         Ok(sum)
+    }
+
+    /// How many messages its nodes have sent to each other. Valkey does not count them.
+    pub async fn messages(&self) -> f64 {
+        if let Nodes::Driftkv(cluster) = &self.nodes { messages_of(cluster).await } else { 0.0 }
     }
 
     /// Waits until no server of Valkey rewrites its files, because that would slow down the next turn.
