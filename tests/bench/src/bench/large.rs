@@ -111,12 +111,11 @@ impl Bench {
         for _ in 0..MISSED_UPDATES {
             self.send(Load::Hset, LARGEST).await;
         }
-        let before = traffic_bytes();
         self.cluster.nodes[2].start();
         self.cluster.replicas_identical().await;
         let size = self.ask(&format!("MEMORY USAGE hash{LARGEST}")).await;
         println!("a node has missed {MISSED_UPDATES} updates of a key of {size} bytes");
-        println!("  {} bytes of traffic until all replicas are equal\n", traffic_bytes() - before);
+        println!("  it has received {} bytes until all replicas are equal\n", received_bytes(self.cluster.pids()[2]));
     }
 
     async fn print_delays(&mut self) {
@@ -235,4 +234,14 @@ fn traffic_bytes() -> u64 {
     let devices = fs::read_to_string("/proc/net/dev").expect("proc(5)");
     let counts = devices.lines().find_map(|line| line.trim().strip_prefix("lo:")).expect("a loopback device");
     counts.split_whitespace().next().and_then(|bytes| bytes.parse().ok()).expect("proc(5)")
+}
+
+/// What a process has received on its open connections. The traffic of the machine would count our own polling too.
+fn received_bytes(pid: u32) -> u64 {
+    let listed =
+        std::process::Command::new("ss").args(["--tcp", "--info", "--numeric", "--processes", "--oneline"]).output();
+    let listed =
+        String::from_utf8_lossy(&listed.expect("install `ss`, which Debian has in iproute2").stdout).into_owned();
+    let words = listed.lines().filter(|line| line.contains(&format!("pid={pid},"))).flat_map(str::split_whitespace);
+    words.filter_map(|word| word.strip_prefix("bytes_received:")?.parse::<u64>().ok()).sum()
 }
