@@ -196,10 +196,18 @@ impl CatchUps {
         Vec::from_iter(asked.map(|(op, _)| *op)).into_iter().for_each(|op| self.give_up(shared, op));
     }
 
-    /// The question of `op` will not be answered.
+    /// The question of `op` will not be answered. If patches of other senders wait behind it, one of those is asked.
     pub(crate) fn give_up(&mut self, shared: &mut Shared, op: u64) {
-        for Waiting { from, replicate, .. } in self.end(shared, op).into_iter().flat_map(|it| it.waiting) {
-            refuse(shared, from, &replicate, Refusal::NotReady);
+        let Some(CatchUp { question, waiting }) = self.end(shared, op) else { return };
+        let silent = waiting.first().map(|first| first.from);
+        for waiting in waiting {
+            let may_ask = Some(waiting.from) != silent
+                && shared.peers.is_reachable(waiting.from)
+                && !(shared.has_left(waiting.from) || shared.is_former() || planted(Bug::CatchUpAsksOnlyOne));
+            match &question.wanted {
+                Wanted::Patch(vector) if may_ask => self.wait(shared, waiting, (question.known_hash, vector.clone())),
+                _ => refuse(shared, waiting.from, &waiting.replicate, Refusal::NotReady),
+            }
         }
     }
 

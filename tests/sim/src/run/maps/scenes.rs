@@ -14,7 +14,7 @@ use crate::invariants::Invariant;
 use crate::run::scenes::scenes;
 use crate::run::stage::{REAP_AFTER_MS, Stage};
 use crate::world::network::Cut;
-use crate::world::{incarnation, member};
+use crate::world::{PARTITIONS, incarnation, index, member};
 
 mod busy;
 mod damage;
@@ -93,6 +93,7 @@ scenes! {
     a_watched_change_reaches_only_one_owner: Four,
     a_watch_arrives_during_a_slow_read: Four,
     a_full_patch_overtakes_an_update: Large,
+    the_source_of_a_full_patch_stops: Large,
 }
 
 /// The first value would lose against the second. So it must also lose against the successor of that one.
@@ -310,12 +311,7 @@ fn a_reader_misses_the_end_of_a_baseline(stage: &mut Stage) {
 
 /// A replica has missed a write, and the full patch for it has already replaced the field of the next update.
 fn a_full_patch_overtakes_an_update(stage: &mut Stage) {
-    // The first attempt changes the layout.
-    let fill = stage.update(&[(0, Wish::Put), (1, Wish::Put)]);
-    stage.send(0, &fill);
-    stage.wait(300);
-    let fill = stage.update(&[(0, Wish::Put), (1, Wish::Put)]);
-    stage.write(0, &fill);
+    make_large(stage);
     for (replica, other) in [(0, 1), (1, 2), (2, 0)] {
         stage.heal();
         let [missed, overtaken, last] = [1, 0, 0].map(|name| stage.update(&[(name, Wish::Put)]));
@@ -328,6 +324,38 @@ fn a_full_patch_overtakes_an_update(stage: &mut Stage) {
         let is_known = matches!(stage.retry(replica, &overtaken), Some(Ok(Reply::Map { was_applied: true, .. })));
         stage.expect(Invariant::RetriesAreRecognised, is_known, "a replica knows an update that it has acknowledged");
     }
+}
+
+/// The patch of another owner waits behind the question, and its write needs this replica.
+fn the_source_of_a_full_patch_stops(stage: &mut Stage) {
+    make_large(stage);
+    let row = stage.world.facts().layout.row(stage.map.partition(PARTITIONS));
+    let [source, writer, replica] = Vec::from_iter(row.iter().map(|slot| index(slot.owner())))[..] else { return };
+    stage.world.lose(replica, is_state);
+    stage.change(source, Wish::Put);
+    stage.world.heal();
+    stage.world.lose(replica, |message| matches!(message, Message::Replicate(it) if it.op == 0));
+    stage.world.lose(source, |message| matches!(message, Message::Fetch(_)));
+    stage.change(source, Wish::Put);
+    stage.world.cut(writer, source, Cut::Broken);
+    stage.wait(20);
+    let update = stage.update(&[(1, Wish::Put)]);
+    stage.post(writer, &Put { w: 2, ..update });
+    stage.wait(20);
+    stage.expect(Invariant::EveryRequestEnds, stage.world.replies.is_empty(), "the write waits");
+    stage.world.stop(source);
+    let has_succeeded = matches!(stage.answer(), Some(Ok(_)));
+    stage.expect(Invariant::EveryRequestEnds, has_succeeded, "the replica asks the writer instead");
+    stage.world.start(source);
+}
+
+fn make_large(stage: &mut Stage) {
+    // The first attempt changes the layout.
+    let fill = stage.update(&[(0, Wish::Put), (1, Wish::Put)]);
+    stage.send(0, &fill);
+    stage.wait(300);
+    let fill = stage.update(&[(0, Wish::Put), (1, Wish::Put)]);
+    stage.write(0, &fill);
 }
 
 /// Breaks all links of a node, and lets everybody notice.
