@@ -127,7 +127,7 @@ fn hedges_wait_longer_while_all_owners_are_slow_but_not_for_one_of_them() {
             net.put(owners[0], 3, Put { r: 1, w: 1, ..put_of("w", request) }.with_intent(Intent::OverwriteAll));
             net.send(owners[0], Request::Get(get_of(2)));
             (0..3).for_each(|_| net.tick_after(owners[0], 10));
-            slow.iter().for_each(|node| net.sync(*node));
+            net.asked().iter().chain(slow).for_each(|node| net.sync(*node));
             assert!(net.is_answered_by_owners());
         }
         let delay_ms = net.nodes[owners[0]].hedge.delay_ms();

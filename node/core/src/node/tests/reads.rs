@@ -134,7 +134,7 @@ fn the_reads_of_requests_are_foreseen_and_an_equal_replica_reads_nothing_for_a_g
     assert_eq!((net.counts.records, net.counts.foreseen), (1, 1));
     net.get(fallbacks[0], 3, false);
     net.put(fallbacks[0], 4, put_of("b", 4).with_context(context));
-    assert!(net.replies[&4].is_ok() && net.counts.records >= 6 && net.counts.unforeseen == 0, "{:?}", net.counts);
+    assert!(net.replies[&4].is_ok() && net.counts.records == 5 && net.counts.unforeseen == 0, "{:?}", net.counts);
 }
 
 #[test]
