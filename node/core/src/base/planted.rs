@@ -93,6 +93,7 @@ pub enum Bug {
     VectorNotChecked, // A full patch is applied although the receiver no longer has the vector that it asked with.
     KnownItemsAdded, // A full patch adds items that the receiver knows already.
     CatchUpAsksOnlyOne, // A replica refuses all waiting patches if the node that it has asked goes away.
+    CatchUpAsksWithoutLink, // A replica waits for a full patch from a node that has stopped.
     OvertakenPatchUnrecorded, // A replica keeps no dedup record of a write that a full patch had covered already.
     NoOtherMember, // A slice has only the names that its write touches.
     DeleteOnSlice, // A delete covers only a slice.

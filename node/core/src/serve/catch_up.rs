@@ -110,7 +110,10 @@ impl CatchUps {
     fn wait(&mut self, shared: &mut Shared, mut waiting: Waiting, (known_hash, vector): (u64, Context)) {
         let (key, bytes) = (&waiting.replicate.key, WAITING_BYTES + waiting.replicate.state.len());
         let running = self.by_key.get(key).copied();
-        if self.waiting_bytes + bytes > WAITING_BYTES_MAX || (running.is_none() && self.by_op.len() >= KEYS_MAX) {
+        // The sender may have stopped since. A question without a link is lost, and later patches would wait for it.
+        let is_linked = shared.peers.is_linked(waiting.from) || planted(Bug::CatchUpAsksWithoutLink);
+        let may_wait = running.is_some() || (is_linked && self.by_op.len() < KEYS_MAX);
+        if self.waiting_bytes + bytes > WAITING_BYTES_MAX || !may_wait {
             return refuse(shared, waiting.from, &waiting.replicate, Refusal::NotReady);
         }
         self.waiting_bytes += bytes;

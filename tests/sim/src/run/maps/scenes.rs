@@ -94,6 +94,7 @@ scenes! {
     a_watch_arrives_during_a_slow_read: Four,
     a_full_patch_overtakes_an_update: Large,
     the_source_of_a_full_patch_stops: Large,
+    a_patch_arrives_after_its_sender_has_stopped: Large,
 }
 
 /// The first value would lose against the second. So it must also lose against the successor of that one.
@@ -346,6 +347,27 @@ fn the_source_of_a_full_patch_stops(stage: &mut Stage) {
     stage.world.stop(source);
     let has_succeeded = matches!(stage.answer(), Some(Ok(_)));
     stage.expect(Invariant::EveryRequestEnds, has_succeeded, "the replica asks the writer instead");
+    stage.world.start(source);
+}
+
+/// The replica has missed the patch before it, so this one does not fit.
+fn a_patch_arrives_after_its_sender_has_stopped(stage: &mut Stage) {
+    make_large(stage);
+    let row = stage.world.facts().layout.row(stage.map.partition(PARTITIONS));
+    let [source, writer, replica] = Vec::from_iter(row.iter().map(|slot| index(slot.owner())))[..] else { return };
+    stage.world.lose(replica, is_state);
+    stage.change(source, Wish::Put);
+    stage.world.record(|message| matches!(message, Message::Replicate(it) if it.op != 0));
+    stage.change(source, Wish::Put);
+    stage.world.stop(source);
+    stage.wait(20);
+    let late = stage.world.recorded.iter().find(|sent| sent.to == replica).cloned();
+    stage.expect(Invariant::EveryRequestEnds, late.is_some(), "the replica is sent a patch");
+    late.into_iter().for_each(|patch| stage.world.deliver_again(patch));
+    stage.wait(5);
+    stage.world.heal();
+    let update = stage.update(&[(1, Wish::Put)]);
+    stage.write(writer, &Put { w: 2, timeout_ms: 100, ..update });
     stage.world.start(source);
 }
 
