@@ -94,6 +94,7 @@ pub enum Bug {
     KnownItemsAdded, // A full patch adds items that the receiver knows already.
     CatchUpAsksOnlyOne, // A replica refuses all waiting patches if the node that it has asked goes away.
     CatchUpAsksWithoutLink, // A replica waits for a full patch from a node that has stopped.
+    JoinerGetsNoWholeHint, // A failed write of a large key stays only on the node that gives up its partition.
     OvertakenPatchUnrecorded, // A replica keeps no dedup record of a write that a full patch had covered already.
     NoOtherMember, // A slice has only the names that its write touches.
     DeleteOnSlice, // A delete covers only a slice.

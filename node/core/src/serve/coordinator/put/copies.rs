@@ -103,6 +103,16 @@ impl PutOp {
         is_needed && self.whole.is_some()
     }
 
+    /// Whether `target` takes over this node's copy, and the put fails without it. The move could then drop the only
+    /// copy of a write that another region has got. Anti-entropy would come too late, so even a large key needs a hint.
+    fn may_go_with_move(&self, shared: &Shared, target: Incarnation) -> bool {
+        let here = self.is_local_pending.then_some((shared.me(), self.stands_for));
+        shared.moving(self.partition).iter().any(|slot| slot.names(shared.me()) && slot.names(target))
+            && !self.has_replied
+            && !self.quorum.is_reached_with(self.waiting.hopeful().chain(here))
+            && !planted(Bug::JoinerGetsNoWholeHint)
+    }
+
     /// The state for which it collects copies.
     pub(crate) fn state_under_way(&self) -> Option<State> {
         Some(self.copy.state())
@@ -283,7 +293,7 @@ impl Node {
         if target == self.shared.me() {
             return Ok(());
         }
-        if op.copy.is_patch() {
+        if op.copy.is_patch() && !op.may_go_with_move(&self.shared, target) {
             self.antientropy.mark_dirty(op.partition);
         } else if self.keep_hint(store, target, &op.key, &op.copy.state())?.is_err() {
             self.shared.outbox.observe(Event::HintDropped(target));
