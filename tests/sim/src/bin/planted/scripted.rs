@@ -28,6 +28,11 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
     (Bug::PositionAlone, Invariant::ChangesStay, "concurrent_pushes_all_stay"),
     (Bug::CatchUpAsksOnlyOne, Invariant::EveryRequestEnds, "the_source_of_a_full_patch_stops"),
     (Bug::CatchUpAsksWithoutLink, Invariant::EveryRequestEnds, "a_patch_arrives_after_its_sender_has_stopped"),
+    (
+        Bug::JoinerGetsNoWholeHint,
+        Invariant::HintsGoHome,
+        "a_write_of_a_large_key_misses_the_successor_of_its_coordinator",
+    ),
     (Bug::OvertakenPatchUnrecorded, Invariant::RetriesAreRecognised, "a_full_patch_overtakes_an_update"),
     (Bug::CleanAfterMerge, Invariant::RemovedForGood, "a_write_of_a_large_key_covers_all_that_a_merge_has_hidden"),
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),

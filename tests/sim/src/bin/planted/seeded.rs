@@ -179,7 +179,6 @@ pub const DAMAGE: &[(Bug, Invariant, Mode)] = &[
 
 /// The same for the bugs that need large keys.
 pub const LARGE: &[(Bug, Invariant, Mode)] = &[
-    (Bug::JoinerGetsNoWholeHint, Invariant::RegionsConverge, Mode::Room),
     (Bug::HashWithoutTops, Invariant::PatchesEqualMerges, Mode::Redis),
     (Bug::ShortPatchUnchecked, Invariant::PatchesEqualMerges, Mode::Redis),
     (Bug::ShortPatchByVector, Invariant::PatchesEqualMerges, Mode::Maps),
@@ -233,7 +232,6 @@ pub const SICKNESS: &[(Bug, Invariant)] = &[
 /// Seeds that catch the bugs which take long to find. A change of the protocols may spoil one. The search then
 /// goes on from seed 0, and prints the seed to put here.
 pub const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
-    (Bug::JoinerGetsNoWholeHint, Invariant::RegionsConverge, 978),
     (Bug::AcceptedLayoutIgnored, Invariant::OneLayoutAVersion, 39),
     (Bug::ActorCountOutlivesEpoch, Invariant::ChangesStay, 43),
     (Bug::AnswersCountedTwice, Invariant::HonestQuorums, 14),

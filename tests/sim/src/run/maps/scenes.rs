@@ -5,7 +5,7 @@
 use driftkv_core::causality::Kind;
 use driftkv_core::effect::{Intent, Put, Reply, Write};
 use driftkv_core::feature::Feature;
-use driftkv_core::layout::{Duty, Edit, Order};
+use driftkv_core::layout::{Duty, Edit, Member, Order};
 use driftkv_core::map::{self, Content};
 use driftkv_core::message::{Message, Move, Reap};
 
@@ -94,6 +94,7 @@ scenes! {
     a_watch_arrives_during_a_slow_read: Four,
     a_full_patch_overtakes_an_update: Large,
     the_source_of_a_full_patch_stops: Large,
+    a_write_of_a_large_key_misses_the_successor_of_its_coordinator: Large,
     a_patch_arrives_after_its_sender_has_stopped: Large,
 }
 
@@ -369,6 +370,25 @@ fn a_patch_arrives_after_its_sender_has_stopped(stage: &mut Stage) {
     let update = stage.update(&[(1, Wish::Put)]);
     stage.write(writer, &Put { w: 2, timeout_ms: 100, ..update });
     stage.world.start(source);
+}
+
+fn a_write_of_a_large_key_misses_the_successor_of_its_coordinator(stage: &mut Stage) {
+    make_large(stage);
+    let newcomer = stage.world.add_machine();
+    stage.wait(100);
+    stage.world.propose(0, Order { newcomers: vec![Member { capacity: 10, ..member(newcomer) }], ..Order::default() });
+    let giver = |stage: &Stage| {
+        let slots = stage.world.facts().layout.row(stage.map.partition(PARTITIONS));
+        slots.iter().find(|slot| slot.names(incarnation(newcomer)))?.reader().map(index)
+    };
+    stage.wait_until("a slot moves", |stage| giver(stage).is_some());
+    let Some(giver) = giver(stage) else { return };
+    cut_off(stage, newcomer);
+    cut_off(stage, giver);
+    let update = stage.update(&[(0, Wish::Put)]);
+    stage.send(giver, &update);
+    let has_hint = matches!(stage.world.hints()[..], [(_, target, _)] if target == newcomer);
+    stage.expect(Invariant::HintsGoHome, has_hint, "the failed write leaves a hint, and only for the successor");
 }
 
 fn make_large(stage: &mut Stage) {
