@@ -186,7 +186,7 @@ impl Default for Inner {
             siblings: Histogram::new(SIBLINGS),
             lag: seconds(),
             repairs: at_zero("kind", &["read_repair", "anti_entropy", "handoff"]),
-            large_key_passes: at_zero("work", &["load", "index", "rewrite", "full_patch", "whole_copy"]),
+            large_key_passes: at_zero("work", &["load", "index", "search", "rewrite", "full_patch", "whole_copy"]),
             stale_reads: Counter::default(),
             hints: at_zero("result", &["stored", "delivered", "refused", "dropped"]),
             resolved: at_zero("result", &["healed", "merged", "given_up"]),

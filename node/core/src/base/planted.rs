@@ -96,6 +96,7 @@ pub enum Bug {
     CatchUpAsksWithoutLink, // A replica waits for a full patch from a node that has stopped.
     JoinerGetsNoWholeHint, // A failed write of a large key stays only on the node that gives up its partition.
     OvertakenPatchUnrecorded, // A replica keeps no dedup record of a write that a full patch had covered already.
+    LaggingReplicaHidesRetry, // A replica without news for a coordinator does not look for a put among its items.
     NoOtherMember, // A slice has only the names that its write touches.
     DeleteOnSlice, // A delete covers only a slice.
     CleanAfterMerge, // A write on a slice follows a merge that has hidden something.

@@ -5,12 +5,13 @@
 use super::Node;
 use crate::base::id::Key;
 use crate::base::store::{Found, PagedRecord, RecordId, Store};
+use crate::data::applied::ShownRequests;
 use crate::data::causality::{Pages, Patch};
 use crate::data::record::{PagedHead, is_indexed, read_pages};
 use crate::shared::Shared;
 use crate::shared::effect::{Input, Request};
 use crate::shared::forwarded::decode_forwarded_put;
-use crate::shared::message::{Message, Wanted};
+use crate::shared::message::{Fetch, Message, Wanted};
 use crate::shared::paged::{Index, Paged};
 
 /// The work that is to be done for a large key.
@@ -22,8 +23,9 @@ pub struct Preload {
     page_bytes: usize,
     /// Set if only the index is missing.
     cached: Option<Pages>,
-    /// The wall clock and the horizon, if an index is wanted.
+    /// The wall clock and the horizon, if an index of names is wanted.
     index_at: Option<(u64, u64)>,
+    wants_requests: bool,
 }
 
 /// Its result.
@@ -40,6 +42,8 @@ pub struct Preloaded {
 pub(super) enum Need {
     Nothing,
     Pages,
+    /// An index of its requests.
+    Requests,
     Index,
     /// The assembled record.
     Whole,
@@ -52,12 +56,14 @@ impl Preload {
         let cached = shared.paged.get(&place).filter(|paged| is_indexed(store, &place, paged.pages.hash()));
         let has_index = cached.and_then(|paged| paged.index.as_ref()).is_some_and(|index| index.holds(at.0, at.1));
         let index_at = (need == Need::Index && !has_index).then_some(at);
-        (need != Need::Nothing && (cached.is_none() || index_at.is_some())).then(|| Preload {
+        let wants_requests = need == Need::Requests && cached.is_none_or(|paged| paged.index.is_none());
+        (need != Need::Nothing && (cached.is_none() || index_at.is_some() || wants_requests)).then(|| Preload {
             id: store.id_of(&place),
             key: key.detached(),
             page_bytes: shared.page_bytes(),
             cached: cached.map(|paged| paged.pages.clone()),
             index_at,
+            wants_requests,
         })
     }
 
@@ -66,6 +72,7 @@ impl Preload {
         let was_read = self.cached.is_none();
         let pages = self.cached.or_else(|| Some(read_pages(read()?, self.page_bytes).ok()?.1))?;
         let index = self.index_at.map(|(wall_ms, horizon)| Index::of(&self.key, &pages, wall_ms, horizon));
+        let index = index.or_else(|| self.wants_requests.then(|| Index::Requests(ShownRequests::of(&pages))));
         Some(Preloaded { key: self.key, pages, index, was_read })
     }
 }
@@ -87,6 +94,7 @@ impl Preloaded {
         shared.note_passes(self.was_read, self.index.is_some());
         // The cached pages may be cut differently from those that an earlier read has found.
         let paged = match cached {
+            Some(cached) if cached.index.is_some() && matches!(self.index, Some(Index::Requests(_))) => cached,
             Some(cached) => Paged { index: self.index.or(cached.index), ..cached },
             None if self.was_read => Paged { own_epoch: head.own_epoch, pages: self.pages, index: self.index },
             None => return,
@@ -110,6 +118,9 @@ pub(super) fn need_of(input: &Input, is_first: impl Fn(&Key) -> bool) -> Option<
             Some((put.key.clone(), if is_first(&put.key) { Need::Index } else { Need::Nothing }))
         }
         Input::Peer { envelope, .. } => match &envelope.message {
+            Message::Fetch(Fetch { key, wanted: Wanted::News(_), .. }) if key.kind().is_retriable() => {
+                Some((key.clone(), Need::Requests))
+            }
             Message::Fetch(fetch) => Some((fetch.key.clone(), for_read(&fetch.wanted))),
             Message::Replicate(copy) if Patch::is_one(&copy.state) => Some((copy.key.clone(), Need::Pages)),
             Message::Forward { put, .. } => {

@@ -13,6 +13,7 @@ use super::effect::Event;
 use crate::base::config::Limits;
 use crate::base::feature::Feature;
 use crate::base::id::{Key, RequestId};
+use crate::data::applied::ShownRequests;
 use crate::data::causality::{Edited, Epoch, Pages, State};
 use crate::data::{map, redis};
 
@@ -32,11 +33,13 @@ pub(crate) struct Paged {
     pub(crate) index: Option<Index>,
 }
 
-/// What finds the names of a large key in its pages.
+/// What finds the names and the requests of a large key in its pages.
 #[derive(Debug)]
 pub(crate) enum Index {
     Map(map::Index),
     Redis(redis::Index),
+    /// It finds no names, which a node needs only to run a request itself.
+    Requests(ShownRequests),
 }
 
 impl Index {
@@ -48,9 +51,13 @@ impl Index {
         }
     }
 
-    /// Whether it is still true at this time and under this horizon.
+    /// Whether it finds the names that show at this time and under this horizon.
     pub(crate) fn holds(&self, wall_ms: u64, horizon: u64) -> bool {
-        !matches!(self, Index::Redis(index) if !index.holds(wall_ms, horizon))
+        match self {
+            Index::Map(_) => true,
+            Index::Redis(index) => index.holds(wall_ms, horizon),
+            Index::Requests(_) => false,
+        }
     }
 
     /// Whether the state may show an item of this request or of its retry.
@@ -58,6 +65,7 @@ impl Index {
         match self {
             Index::Map(index) => index.requests.may_have(request),
             Index::Redis(index) => index.requests.may_have(request),
+            Index::Requests(requests) => requests.may_have(request),
         }
     }
 
@@ -70,6 +78,10 @@ impl Index {
                 Some(Index::Map(index))
             }
             Index::Redis(index) => index.follow(pages, edited, wall_ms).map(Index::Redis),
+            Index::Requests(mut requests) => {
+                edited.items().for_each(|(_, payload, comes)| requests.note(payload.request, comes));
+                Some(Index::Requests(requests))
+            }
         }
     }
 
@@ -77,6 +89,7 @@ impl Index {
         match self {
             Index::Map(index) => index.size(),
             Index::Redis(index) => index.size(),
+            Index::Requests(requests) => requests.size(),
         }
     }
 }

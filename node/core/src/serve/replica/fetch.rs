@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::paged::load_items_of;
 use super::{Loaded, applied_here, load_pages, load_slice, stored};
 use crate::base::id::{Incarnation, RequestId};
+use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, Covered};
@@ -55,6 +57,8 @@ pub(crate) fn answer_fetch(
             return Ok(Err(entry));
         }
     };
+    // The coordinator searches a whole state itself, but of a large key it gets at most a patch.
+    let request = request.or(fetch.request.filter(|_| searched.is_large() && !as_fallback));
     let found = request.map(|request| applied_here(store, shared, covered, &fetch.key, &searched, request));
     let mut applied = found.transpose()?.unwrap_or_default();
     let was_applied = !applied.is_empty();
@@ -87,6 +91,12 @@ pub(crate) fn request_to_find(covered: &Covered, fetch: &Fetch) -> Option<Reques
     fetch.request.filter(|request| !fetch.is_first_attempt || covered.may_have(&fetch.key, *request))
 }
 
+/// Whether this node must look for the put of `fetch` among the items of a large key with this hash. A coordinator
+/// may have caught up past a retry and the write that covered it, and no patch brings back what its vector covers.
+fn needs_search(fetch: &Fetch, hash: u64) -> bool {
+    hash != fetch.known_hash && fetch.key.kind().is_retriable() && !planted(Bug::LaggingReplicaHidesRetry)
+}
+
 fn show_record(store: &dyn Store, shared: &mut Shared, fetch: &Fetch, searches: bool) -> Loaded<Shown> {
     // The index is enough to say that both hold the same.
     if !searches && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash) {
@@ -98,8 +108,10 @@ fn show_record(store: &dyn Store, shared: &mut Shared, fetch: &Fetch, searches: 
         let has_news = matches!(fetch.wanted, Wanted::Patch(_)) || !vector.reaches(&pages.context());
         let news = (has_news && pages.hash() != fetch.known_hash).then(|| Patch::full(&pages, vector).encode());
         news.iter().for_each(|_| shared.outbox.observe(Event::LargeKeyPassed("full_patch")));
-        // Only first attempts ask for news, and they look among the items that show themselves.
-        return Ok(Ok(Shown { news, searched: pages.slice(BTreeSet::new()) }));
+        let items = fetch.request.filter(|_| needs_search(fetch, pages.hash()));
+        let items = items.map(|request| load_items_of(store, shared, &fetch.key, request)).transpose()?;
+        let searched = items.and_then(|loaded| loaded.ok()?).unwrap_or_else(|| pages.slice(BTreeSet::new()));
+        return Ok(Ok(Shown { news, searched }));
     }
     if let Wanted::Names(range) = &fetch.wanted
         && let Ok(Some(slice)) = load_slice(store, shared, &fetch.key, range)?

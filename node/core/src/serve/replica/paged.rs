@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 
 use super::{Content, Loaded, Replica, load};
 use crate::base::feature::Feature;
-use crate::base::id::Key;
+use crate::base::id::{Key, RequestId};
 use crate::base::store::{Found, PageChanges, Store, StoreError};
+use crate::data::applied::ShownRequests;
 use crate::data::causality::{Actor, Context, Edited, Pages, Patch, State};
 use crate::data::map::{NameRange, Slice};
 use crate::data::record::{Encoded, PagedHead, Record, assemble, is_indexed, read_pages};
@@ -56,6 +57,30 @@ pub(crate) fn load_pages(store: &dyn Store, shared: &mut Shared, key: &Key) -> L
     }))
 }
 
+/// The slice of `key` with the items of `request` and of its retry, if it lies in pages. That takes linear time only if
+/// there are any.
+pub(super) fn load_items_of(
+    store: &dyn Store,
+    shared: &mut Shared,
+    key: &Key,
+    request: RequestId,
+) -> Loaded<Option<State>> {
+    Ok(take_paged(store, shared, key)?.map(|paged| {
+        let mut paged = paged?;
+        shared.note_passes(false, paged.index.is_none());
+        let index = paged.index.get_or_insert_with(|| Index::Requests(ShownRequests::of(&paged.pages)));
+        let mut dots = BTreeSet::new();
+        if index.may_show(request) {
+            shared.outbox.observe(Event::LargeKeyPassed("search"));
+            let ids = [request, request.inverted()];
+            dots.extend(paged.pages.items().filter(|(_, item)| ids.contains(&item.request)).map(|(dot, _)| dot));
+        }
+        let slice = paged.pages.slice(dots);
+        shared.keep_paged(key.storage_key(), paged);
+        Some(slice)
+    }))
+}
+
 /// What the map `key` has in `range`, if it lies in pages.
 pub(crate) fn load_slice(
     store: &dyn Store,
@@ -68,7 +93,7 @@ pub(crate) fn load_slice(
         let index = shared.take_index(key, &mut paged);
         let slice = match &index {
             Index::Map(index) => Some(index.slice(&paged.pages, range, shared.wall_ms())),
-            Index::Redis(_) => None,
+            Index::Redis(_) | Index::Requests(_) => None,
         };
         shared.keep_paged(key.storage_key(), Paged { index: Some(index), ..paged });
         slice

@@ -54,7 +54,8 @@ pub enum Event {
         /// The hash afterwards.
         new: u64,
     },
-    /// This work has taken a pass over a whole large key: `load`, `index`, `rewrite`, `full_patch` or `whole_copy`.
+    /// This work has taken a pass over a whole large key: `load`, `index`, `search`, `rewrite`, `full_patch` or
+    /// `whole_copy`.
     LargeKeyPassed(&'static str),
     /// A message of this peer was refused because it is older than a round of reaping.
     OldMark(Incarnation),

@@ -34,6 +34,7 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
         "a_write_of_a_large_key_misses_the_successor_of_its_coordinator",
     ),
     (Bug::OvertakenPatchUnrecorded, Invariant::RetriesAreRecognised, "a_full_patch_overtakes_an_update"),
+    (Bug::LaggingReplicaHidesRetry, Invariant::RetriesAreRecognised, "only_a_lagging_replica_shows_the_retry"),
     (Bug::CleanAfterMerge, Invariant::RemovedForGood, "a_write_of_a_large_key_covers_all_that_a_merge_has_hidden"),
     (Bug::CopiedExpiryIsNewer, Invariant::ExpiriesAreKept, "an_increment_does_not_undo_an_expire"),
     (Bug::LoneExpiryCovered, Invariant::ExpiriesAreKept, "a_counter_keeps_its_ttl_beside_0_4_0"),

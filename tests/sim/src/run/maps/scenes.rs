@@ -2,7 +2,7 @@
 //! `make planted` shows that it fails without its rule.
 //! Source: docs/design.md, Maps.
 
-use driftkv_core::causality::Kind;
+use driftkv_core::causality::{Kind, Patch};
 use driftkv_core::effect::{Intent, Put, Reply, Write};
 use driftkv_core::feature::Feature;
 use driftkv_core::layout::{Duty, Edit, Member, Order};
@@ -93,6 +93,7 @@ scenes! {
     a_watched_change_reaches_only_one_owner: Four,
     a_watch_arrives_during_a_slow_read: Four,
     a_full_patch_overtakes_an_update: Large,
+    only_a_lagging_replica_shows_the_retry: Large,
     the_source_of_a_full_patch_stops: Large,
     a_write_of_a_large_key_misses_the_successor_of_its_coordinator: Large,
     a_patch_arrives_after_its_sender_has_stopped: Large,
@@ -326,6 +327,23 @@ fn a_full_patch_overtakes_an_update(stage: &mut Stage) {
         let is_known = matches!(stage.retry(replica, &overtaken), Some(Ok(Reply::Map { was_applied: true, .. })));
         stage.expect(Invariant::RetriesAreRecognised, is_known, "a replica knows an update that it has acknowledged");
     }
+}
+
+/// The coordinator of the first attempt has caught up past the retry and its successor, so it has seen neither item go.
+fn only_a_lagging_replica_shows_the_retry(stage: &mut Stage) {
+    make_large(stage);
+    let row = stage.world.facts().layout.row(stage.map.partition(PARTITIONS));
+    let [source, writer, replica] = Vec::from_iter(row.iter().map(|slot| index(slot.owner())))[..] else { return };
+    let [late, later] = [(); 2].map(|()| Put { r: 2, w: 2, ..stage.update(&[(0, Wish::Put)]) });
+    stage.world.lose(writer, is_state);
+    stage.retry(source, &late);
+    stage.world.heal();
+    stage.world.lose(replica, |message| matches!(message, Message::Replicate(it) if Patch::is_one(&it.state)));
+    stage.write(source, &later);
+    cut_off(stage, source);
+    stage.wait(300);
+    let is_known = matches!(stage.send(writer, &late), Some(Ok(Reply::Map { was_applied: true, .. })));
+    stage.expect(Invariant::RetriesAreRecognised, is_known, "a replica without news finds the retry among its items");
 }
 
 /// The patch of another owner waits behind the question, and its write needs this replica.
