@@ -369,6 +369,7 @@ pub enum Bug {
     EvictedHintsStay, // A sweep leaves the hints alone.
     HorizonEndsRound, // Each horizon cancels the open round of reaping.
     EvictedKeyGetsTombstone, // The delete of an evicted key stores a record behind the horizon.
+    LeaverDropsSuccessorsHints, // A member that leaves keeps no hint for the node that takes its partition over.
     LeaverDropsSharedHints, // A member that leaves keeps no hint of a put that it sends to other regions.
     OnlyHorizonsBeginSweeps, // A record that falls behind the horizon after the sweep stays.
     SweepMissesWrites, // A sweep knows only the births that the last one has read.

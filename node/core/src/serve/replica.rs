@@ -176,7 +176,7 @@ impl Node {
         key: &Key,
         state: &State,
     ) -> Result<Result<(), Refusal>, StoreError> {
-        if refuses_hints_for_a_move(&self.shared, key) {
+        if refuses_hints_for_a_move(&self.shared, key, owner) {
             return Ok(Err(Refusal::NotOwner));
         }
         if self.shared.may_evict(key, state) {
@@ -260,11 +260,15 @@ pub(crate) fn cause_of(replicate: &Replicate) -> Cause {
 }
 
 /// A member that leaves reports that it has no hints, and a joiner that it has none of its partition. That must stay true.
-fn refuses_hints_for_a_move(shared: &Shared, key: &Key) -> bool {
+fn refuses_hints_for_a_move(shared: &Shared, key: &Key, owner: Incarnation) -> bool {
     let partition = shared.partition_of(key);
     let joins = |slot: &Slot| slot.joiner().is_some_and(|joiner| joiner.node == shared.me());
     let leaves = shared.layout.as_ref().is_some_and(|layout| layout.duty(shared.me()) == Duty::Leave);
     // It reports nothing while it has the partition. Without a hint, a failed put could then survive only in other regions.
     let may_have_crossed = shared.is_shared(key) && shared.stores(partition) && !planted(Bug::LeaverDropsSharedHints);
-    (leaves && !may_have_crossed) || shared.moving(partition).iter().any(joins)
+    // The same holds if a region is linked later, while the partition still moves to `owner`.
+    let hands_over =
+        |slot: &Slot| matches!(slot, Slot::Joining(reader, to) if (*reader, to.node) == (shared.me(), owner));
+    let may_cross = shared.moving(partition).iter().any(hands_over) && !planted(Bug::LeaverDropsSuccessorsHints);
+    (leaves && !may_have_crossed && !may_cross) || shared.moving(partition).iter().any(joins)
 }

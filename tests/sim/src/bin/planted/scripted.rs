@@ -33,6 +33,7 @@ pub const SCRIPTED: &[(Bug, Invariant, &str)] = &[
         Invariant::HintsGoHome,
         "a_write_of_a_large_key_misses_the_successor_of_its_coordinator",
     ),
+    (Bug::LeaverDropsSuccessorsHints, Invariant::HintsGoHome, "a_write_at_a_leaving_member_misses_its_successor"),
     (Bug::OvertakenPatchUnrecorded, Invariant::RetriesAreRecognised, "a_full_patch_overtakes_an_update"),
     (Bug::LaggingReplicaHidesRetry, Invariant::RetriesAreRecognised, "only_a_lagging_replica_shows_the_retry"),
     (Bug::CleanAfterMerge, Invariant::RemovedForGood, "a_write_of_a_large_key_covers_all_that_a_merge_has_hidden"),

@@ -96,6 +96,7 @@ scenes! {
     only_a_lagging_replica_shows_the_retry: Large,
     the_source_of_a_full_patch_stops: Large,
     a_write_of_a_large_key_misses_the_successor_of_its_coordinator: Large,
+    a_write_at_a_leaving_member_misses_its_successor: Large,
     a_patch_arrives_after_its_sender_has_stopped: Large,
 }
 
@@ -391,10 +392,20 @@ fn a_patch_arrives_after_its_sender_has_stopped(stage: &mut Stage) {
 }
 
 fn a_write_of_a_large_key_misses_the_successor_of_its_coordinator(stage: &mut Stage) {
+    miss_the_successor(stage, Vec::new());
+}
+
+/// No region shares the key yet. One that is linked during the move would get a write that this cluster then drops.
+fn a_write_at_a_leaving_member_misses_its_successor(stage: &mut Stage) {
+    miss_the_successor(stage, vec![Edit { incarnation: incarnation(2), duty: Some(Duty::Leave), ..Edit::default() }]);
+}
+
+fn miss_the_successor(stage: &mut Stage, edits: Vec<Edit>) {
     make_large(stage);
     let newcomer = stage.world.add_machine();
     stage.wait(100);
-    stage.world.propose(0, Order { newcomers: vec![Member { capacity: 10, ..member(newcomer) }], ..Order::default() });
+    let newcomers = vec![Member { capacity: 10, ..member(newcomer) }];
+    stage.world.propose(0, Order { newcomers, edits, ..Order::default() });
     let giver = |stage: &Stage| {
         let slots = stage.world.facts().layout.row(stage.map.partition(PARTITIONS));
         slots.iter().find(|slot| slot.names(incarnation(newcomer)))?.reader().map(index)
