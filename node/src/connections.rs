@@ -13,6 +13,7 @@ mod coalescer;
 mod connection;
 mod handshake;
 mod probation;
+mod wake_filter;
 mod write_buffer;
 
 use std::collections::VecDeque;
@@ -34,6 +35,7 @@ use crate::fairness::Clients;
 use crate::security::{PortKind, Security};
 pub use connection::{ConnectInfo, Connection};
 use handshake::{Handshaker, Newcomer};
+pub(crate) use wake_filter::WakeFilter;
 
 /// How many open files are kept for the listeners and the streams of peers and operators, besides those of the log.
 const FILES_KEPT: u64 = 256;

@@ -362,7 +362,11 @@ impl Handle {
     /// Hands over any other job, and waits for a place in the queue. Returns false if the engine
     /// has ended.
     pub async fn send(&self, job: Job) -> bool {
-        self.jobs.send(job).await.is_ok()
+        match self.jobs.try_reserve() {
+            Ok(place) => place.send(job),
+            Err(_) => return self.jobs.send(job).await.is_ok(),
+        }
+        true
     }
 
     /// The metrics that this node records.

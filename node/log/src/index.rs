@@ -6,6 +6,7 @@
 mod load;
 mod sorted;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use siphasher::sip::SipHasher13;
@@ -33,7 +34,7 @@ const LARGE_STEP: u64 = 32 << 10;
 const MIRRORS: u8 = 0x80;
 
 /// Where a record is, and its flags.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Place(u64);
 
 impl Place {
@@ -225,12 +226,17 @@ pub(crate) struct Index {
     /// Mirror copies count for neither of these.
     keys: u64,
     bytes: u64,
+    /// The last id that was looked up, with its entry. One request asks for the same id several times in a row.
+    last: Cell<Option<(Id, Option<Slot>)>>,
 }
 
 impl Index {
     /// The tag and the place of a key.
     pub(crate) fn get(&self, id: Id) -> Option<(u64, Place)> {
-        self.groups.get(&(id.keyspace, id.group))?.get((id.prefix, id.print)).map(|slot| (slot.tag, slot.place))
+        let search = || self.groups.get(&(id.keyspace, id.group))?.get((id.prefix, id.print));
+        let slot = self.last.get().filter(|(last, _)| *last == id).map_or_else(search, |(_, slot)| slot);
+        self.last.set(Some((id, slot)));
+        slot.map(|slot| (slot.tag, slot.place))
     }
 
     /// Whether `item` is the newest record of its key.
@@ -241,6 +247,7 @@ impl Index {
     /// Adds, replaces or removes an entry. Returns the place of the one before it.
     pub(crate) fn apply(&mut self, item: &Item) -> Option<Place> {
         let (slot, group) = (item.slot()?, (item.id.keyspace, item.id.group));
+        self.last.take();
         let sorted = self.groups.entry(group).or_default();
         let (bytes, is_gone) = (sorted.bytes(), slot.place == Place::NOWHERE);
         let before = if is_gone { sorted.remove(slot.name) } else { sorted.insert(slot) };

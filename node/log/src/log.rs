@@ -3,7 +3,7 @@
 //! and never wait for a sync.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque, btree_map};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -21,13 +21,12 @@ const SCAN_ENTRIES: usize = 256;
 /// What two frames may need besides their records: their padding, and the filler before mirror copies.
 const FRAMES_OVERHEAD: u64 = 4 * PAGE;
 
-/// The newest change of a key that is not durable.
-#[derive(Debug)]
+/// Where the newest change of a key is that is not durable.
+#[derive(Clone, Copy, Debug)]
 struct Newest {
     commit: u64,
     /// Its position among the changes of that commit.
     position: usize,
-    change: Change,
 }
 
 /// Whether the disk has space for the next commit.
@@ -54,7 +53,7 @@ pub struct Log {
     reader: Reader,
     overlay: BTreeMap<Id, Newest>,
     batch: Vec<Change>,
-    /// The commits in the overlay.
+    /// The commits in the overlay, whose numbers follow each other.
     pending: VecDeque<Arc<Commit>>,
     last: u64,
     origin: u64,
@@ -105,8 +104,8 @@ impl Log {
 
     /// The key and the value of `id`. They share their memory.
     pub fn read(&self, id: Id, extent: Extent) -> Result<Found<Pair>, Error> {
-        match self.overlay.get(&id) {
-            Some(newest) => Ok(newest.change.pair.clone().map_or(Found::Absent, Found::Whole)),
+        match self.overlay.get(&id).and_then(|newest| self.change_at(*newest)) {
+            Some(change) => Ok(change.pair.clone().map_or(Found::Absent, Found::Whole)),
             None => self.reader.read_with(id, extent, &self.fetched.borrow()),
         }
     }
@@ -114,7 +113,7 @@ impl Log {
     /// What the index knows of `id`. It costs no read, so it does not notice damage.
     pub fn entry(&self, id: Id) -> Option<Entry> {
         match self.overlay.get(&id) {
-            Some(newest) => newest.change.entry(),
+            Some(newest) => self.change_at(*newest)?.entry(),
             None => self.shared().locate(id).map(|(entry, _)| entry),
         }
     }
@@ -140,7 +139,9 @@ impl Log {
         drop(durable);
         let last = entries.last().filter(|_| entries.len() == limit).map_or(last, |entry| entry.id);
         let count = entries.len();
-        entries.extend(self.overlay.range(first..=last).filter_map(|(_, newest)| newest.change.entry()).take(limit));
+        entries.extend(
+            self.overlay.range(first..=last).filter_map(|(_, newest)| self.change_at(*newest)?.entry()).take(limit),
+        );
         if entries.len() > count {
             entries.sort_by_key(|entry| entry.id);
             entries.truncate(limit);
@@ -234,21 +235,29 @@ impl Log {
     }
 
     fn change(&mut self, change: Change) {
-        let commit = self.last + 1;
-        let same = self.overlay.get(&change.id).filter(|newest| newest.commit == commit);
-        let position = same.map_or(self.batch.len(), |newest| newest.position);
-        self.overlay.insert(change.id, Newest { commit, position, change: change.clone() });
-        match self.batch.get_mut(position) {
+        let next = Newest { commit: self.last + 1, position: self.batch.len() };
+        let newest = self.overlay.entry(change.id).or_insert(next);
+        if newest.commit != next.commit {
+            *newest = next;
+        }
+        match self.batch.get_mut(newest.position) {
             Some(earlier) => *earlier = change,
             None => self.batch.push(change),
         }
+    }
+
+    fn change_at(&self, Newest { commit, position }: Newest) -> Option<&Change> {
+        if commit > self.last {
+            return self.batch.get(position);
+        }
+        self.pending.get((commit - self.pending.front()?.number) as usize)?.changes.get(position)
     }
 
     /// Ends the batch and returns its number. An empty batch keeps the last number. [`crate::Writer::sync`] makes
     /// it durable.
     pub fn commit(&mut self) -> u64 {
         self.forget_synced();
-        self.fetched.take();
+        self.fetched.get_mut().clear();
         if !self.batch.is_empty() {
             self.last += 1;
             let changes = std::mem::take(&mut self.batch);
@@ -265,8 +274,10 @@ impl Log {
         let synced = self.shared().synced.load(Ordering::Acquire);
         while let Some(commit) = self.pending.pop_front_if(|commit| commit.number <= synced) {
             for change in &commit.changes {
-                if let Some(newer) = self.overlay.remove(&change.id).filter(|newest| newest.commit > synced) {
-                    self.overlay.insert(change.id, newer);
+                if let btree_map::Entry::Occupied(newest) = self.overlay.entry(change.id)
+                    && newest.get().commit <= synced
+                {
+                    newest.remove();
                 }
             }
         }

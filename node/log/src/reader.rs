@@ -3,10 +3,11 @@
 //! No lock is held during a read. So the writer may move the record and use its file again meanwhile. The checksum
 //! then fails, and the reader looks it up once more. Only a record that has not moved counts as damaged.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use foldhash::fast::FixedState;
 
 use crate::format::{RECORD_HEADER, Record};
 use crate::index::{Id, Place};
@@ -17,6 +18,8 @@ use crate::{Entry, Error, Found, OnDamage, Pair, Stats};
 pub const START_BYTES: u64 = 1_024;
 /// How much it reads at first. That is enough unless the key is long.
 const START_READ: u64 = START_BYTES + 512;
+/// So many places of the table of fetched records stay for the next batch.
+const FETCHED_KEPT: usize = 256;
 
 /// How much of a record is wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +39,7 @@ impl Extent {
 /// Bytes that were read before they are needed. They are checked when they are used.
 #[derive(Debug, Default)]
 pub struct Fetched {
-    read: BTreeMap<Place, (Location, Extent, Bytes)>,
+    read: HashMap<Place, (Location, Extent, Bytes), FixedState>,
     /// Nobody waits for these any longer, so that their next read reports its error.
     failed: BTreeSet<Place>,
 }
@@ -49,8 +52,14 @@ impl Fetched {
 
     /// Adds what was read later.
     pub fn add(&mut self, mut other: Fetched) {
-        self.read.append(&mut other.read);
+        self.read.extend(other.read);
         self.failed.append(&mut other.failed);
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.read.clear();
+        self.read.shrink_to(FETCHED_KEPT);
+        self.failed.clear();
     }
 }
 

@@ -14,6 +14,7 @@ use tonic::transport::server::Connected;
 
 use super::coalescer::{Coalescer, Writer};
 use super::probation::Probation;
+use super::wake_filter::WakeFilter;
 use super::write_buffer::WriteBuffer;
 use crate::fairness::{Client, Clients};
 use crate::security::{AuthContext, Remote};
@@ -50,6 +51,7 @@ pub struct Connection {
     _permit: OwnedSemaphorePermit,
     /// Order: it is dropped after the permit, so the place is free when the sender sees that.
     cut: mpsc::Receiver<()>,
+    cut_filter: WakeFilter,
     is_cut: bool,
     pub(super) is_http1: bool,
     /// Only HTTP/2 has one.
@@ -110,6 +112,7 @@ impl Connection {
                 info,
                 _permit: permit,
                 cut,
+                cut_filter: WakeFilter::new(),
                 is_cut: false,
                 is_http1: false,
                 write_buffer: None,
@@ -126,7 +129,7 @@ impl Connection {
     }
 
     fn check_cut(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        self.is_cut |= self.cut.poll_recv(cx).is_ready();
+        self.is_cut |= self.cut_filter.poll(cx, |cx| self.cut.poll_recv(cx)).is_ready();
         if self.is_cut { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 

@@ -257,7 +257,8 @@ impl Engine {
         self.node.set_displaced(self.peers.is_displaced());
         self.clock.skew(self.faults.skew_ms(), at);
         let now = self.clock.time(at);
-        let mut arrived = Vec::with_capacity(jobs.len());
+        // The last place is for a tick.
+        let mut arrived = Vec::with_capacity(jobs.len() + 1);
         arrived.extend(jobs.drain(..).filter_map(|job| self.input(job, at)));
         let (mut inputs, headroom) = self.parking.admit(arrived, &mut self.node, &mut self.store);
         self.look_at_log(headroom);

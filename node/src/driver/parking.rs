@@ -54,12 +54,11 @@ impl Parking {
     /// space that the log has for them.
     pub(super) fn admit(
         &mut self,
-        arrived: Vec<Input>,
+        mut arrived: Vec<Input>,
         node: &mut Node,
         store: &mut DiskStore,
     ) -> (Vec<Input>, Headroom) {
-        let mut ready: Vec<Parked> = Vec::with_capacity(self.writes.len() + arrived.len());
-        ready.extend(self.writes.drain(..));
+        let mut ready = Vec::from_iter(self.writes.drain(..));
         let mut waited = Vec::new();
         for (parked, Read { fetched, large }) in self.read.take().into_iter().chain(self.readers.ready()) {
             self.reading -= 1;
@@ -70,42 +69,59 @@ impl Parking {
             ready.push(parked);
         }
         self.reading -= waited.len();
-        for input in waited.into_iter().chain(arrived) {
-            let reads = node.reads_of(&input, store);
-            let parked = Parked { input, written_bytes: reads.written_bytes, is_loading: reads.large.is_some() };
+        let mut sizes = Vec::with_capacity(ready.len() + waited.len() + arrived.len());
+        sizes.extend(ready.iter().map(|parked| parked.written_bytes));
+        // Inputs are large, so the usual ones stay where they have arrived.
+        arrived.splice(..0, ready.into_iter().map(|parked| parked.input).chain(waited));
+        self.park_uncached(&mut arrived, &mut sizes, node, store);
+        let headroom = self.park_beyond_space(&mut arrived, &sizes, store);
+        (arrived, headroom)
+    }
+
+    /// Takes out the inputs whose records must be read. `sizes` says about how much the first inputs write, whose
+    /// records have been looked at. It gets the sizes of all others that stay.
+    fn park_uncached(&mut self, inputs: &mut Vec<Input>, sizes: &mut Vec<u64>, node: &Node, store: &mut DiskStore) {
+        let mut orders = Vec::new();
+        let must_wait = inputs.extract_if(sizes.len().., |input| {
+            let reads = node.reads_of(input, store);
+            let (written_bytes, is_loading) = (reads.written_bytes, reads.large.is_some());
             let Some(uncached) = store.fetch_cached(reads).filter(|_| self.reading < READING_MAX) else {
-                ready.push(parked);
-                continue;
+                sizes.push(written_bytes);
+                return false;
             };
             self.reading += 1;
+            orders.push((written_bytes, is_loading, uncached));
+            true
+        });
+        for (input, (written_bytes, is_loading, uncached)) in Vec::from_iter(must_wait).into_iter().zip(orders) {
             match &mut self.loading {
-                Some(waiting) if parked.is_loading => waiting.push(parked.input),
+                Some(waiting) if is_loading => waiting.push(input),
                 loading => {
-                    *loading = loading.take().or(parked.is_loading.then(Vec::new));
-                    self.readers.order(parked, uncached);
+                    *loading = loading.take().or(is_loading.then(Vec::new));
+                    self.readers.order(Parked { input, written_bytes, is_loading }, uncached);
                 }
             }
         }
-        self.within_space(ready, store)
     }
 
-    fn within_space(&mut self, ready: Vec<Parked>, store: &DiskStore) -> (Vec<Input>, Headroom) {
-        let bytes: u64 = ready.iter().map(|parked| parked.written_bytes).sum();
+    /// Takes out the inputs for which the log has not reserved space yet. `sizes` says about how much each writes.
+    fn park_beyond_space(&mut self, inputs: &mut Vec<Input>, sizes: &[u64], store: &DiskStore) -> Headroom {
+        let bytes: u64 = sizes.iter().sum();
         // Small commits may take some of the space before the writes that wait get it.
         let headroom = store.headroom_for(bytes + bytes / 4);
         // If the disk has refused more, core refuses the writes that do not fit.
-        let mut left = if let Headroom::Wanted { reserved } = headroom { reserved } else { u64::MAX };
-        // Inputs are large, and collecting them this way reuses the buffer.
-        let inputs = Vec::from_iter(ready.into_iter().filter_map(|parked| {
-            if parked.written_bytes == 0 || (parked.written_bytes <= left && self.writes.is_empty()) {
-                left -= parked.written_bytes;
-                return Some(parked.input);
+        if let Headroom::Wanted { reserved: mut left } = headroom {
+            for (input, &written_bytes) in std::mem::take(inputs).into_iter().zip(sizes) {
+                if written_bytes == 0 || (written_bytes <= left && self.writes.is_empty()) {
+                    left -= written_bytes;
+                    inputs.push(input);
+                } else {
+                    self.writes.push_back(Parked { input, written_bytes, is_loading: false });
+                }
             }
-            self.writes.push_back(parked);
-            None
-        }));
+        }
         self.writes_bytes = self.writes.iter().map(|parked| parked.written_bytes).sum();
-        (inputs, headroom)
+        headroom
     }
 
     /// Has the records read that the last batch has asked for. If such a read is under way, its tick asks again.

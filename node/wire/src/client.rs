@@ -171,7 +171,7 @@ pub fn watch(watch: v1::WatchRequest) -> Result<Watch, Invalid> {
     let get = if watch.is_map && !request.is_redis { get_map(request)? } else { get(request)? };
     let wait_ms = if watch.wait_ms == 0 { WAIT_MS_DEFAULT } else { watch.wait_ms };
     let since = if watch.since.len() > SINCE_BYTES_MAX { Bytes::new() } else { Bytes::copy_from_slice(&watch.since) };
-    Ok(Watch { get: Get { key: get.key.detached(), ..get }, since, wait_ms })
+    Ok(Watch { get, since, wait_ms })
 }
 
 /// Reads one request of a session.

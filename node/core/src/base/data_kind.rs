@@ -78,12 +78,12 @@ impl DataKind {
 impl Key {
     /// The address of a map.
     pub fn map(bucket: impl Into<Bytes>, key: impl Into<Bytes>) -> Self {
-        Key::new(DataKind::Map.stored_bucket(&bucket.into()), key)
+        Key::with_prefix(DataKind::Map.prefix().as_slice(), &bucket.into(), &key.into())
     }
 
     /// The address of a Redis key.
     pub fn redis(bucket: &[u8], key: impl Into<Bytes>) -> Self {
-        Key::new(DataKind::Redis.stored_bucket(bucket), key)
+        Key::with_prefix(DataKind::Redis.prefix().as_slice(), bucket, &key.into())
     }
 
     /// What [`Key::bucket`] is for each kind of data in a bucket.

@@ -5,6 +5,8 @@
 //! Invariant: a storage key begins with the MD5 of bucket and key. So a partition is one range of
 //! storage keys, and so is each leaf of its hash tree.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use md5::{Digest, Md5};
 
@@ -87,12 +89,17 @@ pub struct Mark {
     pub op: u64,
 }
 
-/// A bucket and a key in it, with the MD5 of both.
+/// A bucket and a key in it, with the MD5 of both. It is cheap to move and to clone, and keeps no message alive.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Key {
+pub struct Key(Arc<KeyParts>);
+
+/// The bucket and the key are slices of the storage key.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct KeyParts {
     ring: [u8; 16],
     bucket: Bytes,
     key: Bytes,
+    storage_key: Bytes,
 }
 
 /// The longest storage key: the position, a length, the byte of its kind, and the longest bucket and key that can be
@@ -102,33 +109,34 @@ const STORAGE_KEY_BYTES_MAX: usize = 21 + 2 * KEY_BYTES_CEILING as usize;
 impl Key {
     /// Hashes `bucket` and `key`, each prefixed with its length (u32, big endian).
     pub fn new(bucket: impl Into<Bytes>, key: impl Into<Bytes>) -> Self {
-        let (bucket, key) = (bucket.into(), key.into());
-        let mut md5 = Md5::new();
-        md5.update((bucket.len() as u32).to_be_bytes());
-        md5.update(&bucket);
-        md5.update((key.len() as u32).to_be_bytes());
-        md5.update(&key);
-        Key { ring: md5.finalize().into(), bucket, key }
+        Key::with_prefix(&[], &bucket.into(), &key.into())
     }
 
-    /// A copy to keep for long. The key of a request keeps the buffer of its whole message alive.
-    pub fn detached(&self) -> Key {
-        Key { ring: self.ring, bucket: Bytes::copy_from_slice(&self.bucket), key: Bytes::copy_from_slice(&self.key) }
+    /// The same for a bucket whose stored bytes are `prefix` and then `name`.
+    pub(super) fn with_prefix(prefix: &[u8], name: &[u8], key: &[u8]) -> Key {
+        let bucket_len = prefix.len() + name.len();
+        let [bucket_header, key_header] = [bucket_len, key.len()].map(|len| (len as u32).to_be_bytes());
+        let mut md5 = Md5::new();
+        [&bucket_header, prefix, name, &key_header, key].into_iter().for_each(|part| md5.update(part));
+        let ring: [u8; 16] = md5.finalize().into();
+        let storage_key = Bytes::from([&ring[..], &bucket_header, prefix, name, key].concat());
+        let (bucket, key) = (storage_key.slice(20..20 + bucket_len), storage_key.slice(20 + bucket_len..));
+        Key(Arc::new(KeyParts { ring, bucket, key, storage_key }))
     }
 
     /// The bucket's bytes, as they are stored and hashed.
     pub fn bucket(&self) -> &Bytes {
-        &self.bucket
+        &self.0.bucket
     }
 
     /// The key's bytes.
     pub fn key(&self) -> &Bytes {
-        &self.key
+        &self.0.key
     }
 
     /// The position on the ring.
     pub fn position(&self) -> u128 {
-        u128::from_be_bytes(self.ring)
+        u128::from_be_bytes(self.0.ring)
     }
 
     /// The partition that holds this key, out of `partitions` (a power of two). The top bits of the
@@ -139,7 +147,7 @@ impl Key {
 
     /// The key by which the store orders records: `md5 (16) | bucket length (u32) | bucket | key`.
     pub fn storage_key(&self) -> Bytes {
-        [&self.ring[..], &(self.bucket.len() as u32).to_be_bytes(), &self.bucket, &self.key].concat().into()
+        self.0.storage_key.clone()
     }
 
     /// Reads a storage key back. Returns `None` if it is too short, longer than any key may be, or
@@ -150,8 +158,8 @@ impl Key {
         if bytes.len() < split || bytes.len() > STORAGE_KEY_BYTES_MAX {
             return None;
         }
-        let key = Key::new(bytes.slice(20..split), bytes.slice(split..));
-        (bytes.get(..16)? == key.ring).then_some(key)
+        let key = Key::with_prefix(&[], bytes.get(20..split)?, bytes.get(split..)?);
+        (bytes.get(..16)? == key.0.ring).then_some(key)
     }
 }
 

@@ -15,7 +15,8 @@ const CHUNK_MAX: usize = if cfg!(test) { 4 } else { 512 };
 /// The sequence.
 #[derive(Clone)]
 pub(crate) struct Ranked<T> {
-    chunks: Arc<Vec<Chunk<T>>>,
+    /// A new sequence has none, so that it needs no allocation.
+    chunks: Option<Arc<Vec<Chunk<T>>>>,
 }
 
 #[derive(Clone)]
@@ -26,28 +27,33 @@ struct Chunk<T> {
 }
 
 impl<T: Clone> Ranked<T> {
+    /// The sequence of one element.
+    pub(crate) fn of(element: T) -> Ranked<T> {
+        Ranked { chunks: Some(Arc::new(vec![Chunk { start: 0, elements: Arc::new(vec![element]) }])) }
+    }
+
     pub(crate) fn len(&self) -> usize {
-        self.chunks.last().map_or(0, |last| last.start + last.elements.len())
+        self.chunks().last().map_or(0, |last| last.start + last.elements.len())
     }
 
     pub(crate) fn get(&self, rank: usize) -> Option<&T> {
-        let chunk = self.chunks.get(self.chunk_of(rank))?;
+        let chunk = self.chunks().get(self.chunk_of(rank))?;
         chunk.elements.get(rank - chunk.start)
     }
 
     /// The rank of the first element that `is_before` does not accept. All that it accepts must come first.
     pub(crate) fn partition_point(&self, is_before: impl Fn(&T) -> bool) -> usize {
-        let index = self.chunks.partition_point(|chunk| chunk.elements.last().is_some_and(&is_before));
-        self.chunks.get(index).map_or(self.len(), |chunk| chunk.start + chunk.elements.partition_point(&is_before))
+        let index = self.chunks().partition_point(|chunk| chunk.elements.last().is_some_and(&is_before));
+        self.chunks().get(index).map_or(self.len(), |chunk| chunk.start + chunk.elements.partition_point(&is_before))
     }
 
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> + Clone {
-        self.chunks.iter().flat_map(|chunk| chunk.elements.iter())
+        self.chunks().iter().flat_map(|chunk| chunk.elements.iter())
     }
 
     /// The elements with these ranks, as far as there are any.
     pub(crate) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = &T> + Clone {
-        let chunks = self.chunks.get(self.chunk_of(ranks.start)..=self.chunk_of(ranks.end)).unwrap_or_default();
+        let chunks = self.chunks().get(self.chunk_of(ranks.start)..=self.chunk_of(ranks.end)).unwrap_or_default();
         chunks.iter().flat_map(move |Chunk { start, elements }| {
             let within = |rank: usize| rank.saturating_sub(*start).min(elements.len());
             elements.get(within(ranks.start)..within(ranks.end)).unwrap_or_default()
@@ -56,10 +62,12 @@ impl<T: Clone> Ranked<T> {
 
     /// Puts `element` at `rank`, which is at most the length, and moves the later ones up.
     pub(crate) fn insert(&mut self, rank: usize, element: T) {
-        let (index, chunks) = (self.chunk_of(rank), Arc::make_mut(&mut self.chunks));
-        let Some(chunk) = chunks.get_mut(index) else {
-            return chunks.push(Chunk { start: 0, elements: Arc::new(vec![element]) });
-        };
+        if self.chunks().is_empty() {
+            *self = Ranked::of(element);
+            return;
+        }
+        let (index, chunks) = (self.chunk_of(rank), self.chunks_mut());
+        let Some(chunk) = chunks.get_mut(index) else { return };
         let (start, elements) = (chunk.start, Arc::make_mut(&mut chunk.elements));
         elements.insert(rank - start, element);
         let upper = (elements.len() > CHUNK_MAX).then(|| elements.split_off(CHUNK_MAX / 2));
@@ -72,13 +80,13 @@ impl<T: Clone> Ranked<T> {
     /// Puts `element` in the place of the one at `rank`, and returns that.
     pub(crate) fn replace(&mut self, rank: usize, element: T) -> Option<T> {
         let index = self.chunk_of(rank);
-        let chunk = Arc::make_mut(&mut self.chunks).get_mut(index)?;
+        let chunk = self.chunks_mut().get_mut(index)?;
         Some(std::mem::replace(Arc::make_mut(&mut chunk.elements).get_mut(rank - chunk.start)?, element))
     }
 
     pub(crate) fn remove(&mut self, rank: usize) -> Option<T> {
         self.get(rank)?;
-        let (index, chunks) = (self.chunk_of(rank), Arc::make_mut(&mut self.chunks));
+        let (index, chunks) = (self.chunk_of(rank), self.chunks_mut());
         let chunk = chunks.get_mut(index)?;
         let removed = Arc::make_mut(&mut chunk.elements).remove(rank - chunk.start);
         let is_empty = chunk.elements.is_empty();
@@ -94,15 +102,23 @@ impl<T: Clone> Ranked<T> {
         Some(removed)
     }
 
+    fn chunks(&self) -> &[Chunk<T>] {
+        self.chunks.as_ref().map_or(&[], |chunks| chunks)
+    }
+
+    fn chunks_mut(&mut self) -> &mut Vec<Chunk<T>> {
+        Arc::make_mut(self.chunks.get_or_insert_default())
+    }
+
     /// The index of the chunk that has this rank, or of the last one.
     fn chunk_of(&self, rank: usize) -> usize {
-        self.chunks.partition_point(|chunk| chunk.start <= rank).saturating_sub(1)
+        self.chunks().partition_point(|chunk| chunk.start <= rank).saturating_sub(1)
     }
 }
 
 impl<T> Default for Ranked<T> {
     fn default() -> Ranked<T> {
-        Ranked { chunks: Arc::default() }
+        Ranked { chunks: None }
     }
 }
 
@@ -113,13 +129,13 @@ impl<T> FromIterator<T> for Ranked<T> {
             let start = chunks.len() * (CHUNK_MAX / 2);
             chunks.push(Chunk { start, elements: Arc::new(elements.by_ref().take(CHUNK_MAX / 2).collect()) });
         }
-        Ranked { chunks: Arc::new(chunks) }
+        Ranked { chunks: Some(Arc::new(chunks)) }
     }
 }
 
 impl<T: Clone + PartialEq> PartialEq for Ranked<T> {
     fn eq(&self, other: &Ranked<T>) -> bool {
-        Arc::ptr_eq(&self.chunks, &other.chunks) || (self.len() == other.len() && self.iter().eq(other.iter()))
+        std::ptr::eq(self.chunks(), other.chunks()) || (self.len() == other.len() && self.iter().eq(other.iter()))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! - Each item belongs to a `generation` of its key. Concurrent ones form a `life`, which one *expiry entry* ends.
 //! - `view` says what a read shows of a state. `commands` work on a `draft` of that, and `apply` writes their edits.
-//! - `plain` spares the usual string the work of a view.
+//! - `plain` spares the usual string the search for its view.
 //! - A `value` has `fields` under names. Those of a `list` are positions, and the fields of a sorted set are a `score`.
 //! - A `transaction` has the commands for one key. Its coordinator reads R replicas, runs it, and writes once.
 //! - A large key has an `index`, with which a transaction touches only a slice of its state.

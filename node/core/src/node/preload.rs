@@ -59,7 +59,7 @@ impl Preload {
         let wants_requests = need == Need::Requests && cached.is_none_or(|paged| paged.index.is_none());
         (need != Need::Nothing && (cached.is_none() || index_at.is_some() || wants_requests)).then(|| Preload {
             id: store.id_of(&place),
-            key: key.detached(),
+            key,
             page_bytes: shared.page_bytes(),
             cached: cached.map(|paged| paged.pages.clone()),
             index_at,

@@ -120,7 +120,7 @@ impl CatchUps {
         if let Some(running) = running.and_then(|op| self.by_op.get_mut(&op)) {
             return running.waiting.push(waiting);
         }
-        let (op, key) = (shared.outbox.new_op(Owner::CatchUp), key.detached());
+        let (op, key) = (shared.outbox.new_op(Owner::CatchUp), key.clone());
         let patience = PATIENCE << self.late.get(&key).copied().unwrap_or(0);
         let deadline = shared.now().plus(patience * shared.settings.replica_timeout_ms);
         let question = Fetch {

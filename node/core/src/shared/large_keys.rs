@@ -60,7 +60,7 @@ impl LargeKey {
 
     fn nearest(key: &Key, both: [(&'static str, usize, u32); 2]) -> Option<LargeKey> {
         let near = both.into_iter().filter(|(_, used, max)| *used as u64 * 100 > u64::from(*max) * NEAR_PERCENT);
-        near.map(|(limit, used, max)| LargeKey { key: key.detached(), limit, used: used as u64, max: max.into() })
+        near.map(|(limit, used, max)| LargeKey { key: key.clone(), limit, used: used as u64, max: max.into() })
             .max_by_key(LargeKey::permille)
     }
 

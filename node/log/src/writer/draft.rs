@@ -12,6 +12,7 @@ const BUFFER_KEPT: usize = 2 << 20;
 /// Records with their items, whose places count from the first record.
 #[derive(Debug, Default)]
 struct Records {
+    /// Unless it is empty, it begins with space for the header of a frame, so that it can become one without a copy.
     bytes: Vec<u8>,
     items: Vec<Item>,
 }
@@ -31,9 +32,14 @@ pub(super) fn unplaced(kind: Kind, id: Id, tag: u64, flags: u8) -> Item {
 
 impl Records {
     fn add(&mut self, record: &Record, item: Item) {
-        let place = Place::new(0, self.bytes.len() as u64, record.bytes(), item.place.flags());
+        let place = Place::new(0, self.len(), record.bytes(), item.place.flags());
+        self.bytes.resize(self.bytes.len().max(FRAME_HEADER as usize), 0);
         record.write(&mut self.bytes);
         self.items.push(Item { place, ..item });
+    }
+
+    fn len(&self) -> u64 {
+        (self.bytes.len() as u64).saturating_sub(FRAME_HEADER)
     }
 
     fn clear(&mut self) {
@@ -48,7 +54,7 @@ impl Draft {
     /// The length of the frame.
     pub(super) fn len(&self) -> u64 {
         let filler = if self.has_filler() { PAGE } else { 0 };
-        FRAME_HEADER + self.records.bytes.len() as u64 + filler + self.mirrors.bytes.len() as u64
+        FRAME_HEADER + self.records.len() + filler + self.mirrors.len()
     }
 
     /// The length of the frame with one more record.
@@ -99,7 +105,10 @@ impl Draft {
             let at = start + self.frame.len() as u64;
             let placed = |place: Place| Place::new(file, at + place.offset(), place.bytes(), place.flags());
             items.extend(records.items.iter().map(|item| Item { place: placed(item.place), ..*item }));
-            self.frame.extend_from_slice(&records.bytes);
+            match records.bytes.get(FRAME_HEADER as usize..) {
+                Some(_) if at == start + FRAME_HEADER => std::mem::swap(&mut self.frame, &mut records.bytes),
+                bytes => self.frame.extend_from_slice(bytes.unwrap_or_default()),
+            }
             records.clear();
         }
         Frame::seal(segment.salt, start, &mut self.frame, commit, retired);

@@ -22,6 +22,8 @@ const BYTES_MAX: usize = 1 << 20;
 const REPLY_BYTES_MAX: usize = 32 << 20;
 /// How many transactions of a connection are with the engine at a time.
 const IN_FLIGHT_MAX: usize = 64;
+/// A search among so many keys is cheaper than hashing them.
+const SEARCHED_MAX: usize = 16;
 /// The commands that remove fields or members, and need no allowance.
 const REMOVALS: [&str; 8] =
     ["HDEL", "SREM", "LREM", "LTRIM", "ZREM", "ZREMRANGEBYRANK", "ZREMRANGEBYSCORE", "ZREMRANGEBYLEX"];
@@ -67,7 +69,7 @@ fn may_overlap(earlier: &[Step], later: &[Step]) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     transactions: Vec<(Bytes, Transaction)>,
-    /// The transaction of each key.
+    /// The transaction of each key beyond the first [`SEARCHED_MAX`].
     by_key: HashMap<Bytes, usize>,
     /// For each command, the transaction and the place in it of each of its steps.
     calls: Vec<(Vec<(usize, usize)>, Combine)>,
@@ -102,8 +104,8 @@ impl Batch {
         let Some((_, last)) = self.transactions.last() else { return true };
         call.steps.iter().all(|(key, step)| {
             let overlaps = (overlaps_keys || !step.is_write()) && may_overlap(&last.steps, std::slice::from_ref(step));
-            self.by_key.get(key).and_then(|index| self.transactions.get(*index)).map_or(overlaps, |(_, earlier)| {
-                step.is_brief() && earlier.steps.iter().all(Step::is_brief) && (overlaps || self.by_key.len() == 1)
+            self.index_of(key).and_then(|index| self.transactions.get(index)).map_or(overlaps, |(_, earlier)| {
+                step.is_brief() && earlier.steps.iter().all(Step::is_brief) && (overlaps || self.key_count() == 1)
             })
         })
     }
@@ -122,9 +124,16 @@ impl Batch {
         self.calls.push((places, call.combine));
     }
 
+    fn index_of(&self, key: &Bytes) -> Option<usize> {
+        let searched = self.transactions.iter().take(SEARCHED_MAX).position(|(other, _)| other == key);
+        searched.or_else(|| self.by_key.get(key).copied())
+    }
+
     fn transaction_of(&mut self, key: Bytes) -> usize {
-        self.by_key.get(&key).copied().unwrap_or_else(|| {
-            self.by_key.insert(key.clone(), self.transactions.len());
+        self.index_of(&key).unwrap_or_else(|| {
+            if self.transactions.len() >= SEARCHED_MAX {
+                self.by_key.insert(key.clone(), self.transactions.len());
+            }
             self.transactions.push((key, Transaction::default()));
             self.transactions.len() - 1
         })
@@ -137,7 +146,7 @@ impl Batch {
     }
 
     pub(super) fn key_count(&self) -> usize {
-        self.by_key.len()
+        self.transactions.len()
     }
 
     pub(super) fn replaces_what_it_reads(&self) -> bool {
@@ -192,7 +201,10 @@ impl Batch {
                 for part in stage.chunks(16 * IN_FLIGHT_MAX) {
                     let runs: Vec<_> =
                         part.iter().map(|(key, transaction)| store.run_unless_stopping(key, transaction)).collect();
-                    outcomes.extend(futures_util::stream::iter(runs).buffered(IN_FLIGHT_MAX).collect::<Vec<_>>().await);
+                    outcomes.extend(match runs.len() {
+                        ..=IN_FLIGHT_MAX => futures_util::future::join_all(runs).await,
+                        _ => futures_util::stream::iter(runs).buffered(IN_FLIGHT_MAX).collect().await,
+                    });
                 }
                 if outcomes.iter().skip(start).any(Result::is_err) {
                     break;

@@ -22,7 +22,7 @@ use super::parser::{Parser, ProtocolError};
 use super::pubsub::{Pipeline, is_unsubscription};
 use super::session::Session;
 use super::{RedisApi, is_set, pops, writer};
-use crate::connections::Connection;
+use crate::connections::{Connection, WakeFilter};
 use crate::fairness::{Client, ReplyReservation};
 
 const READ_BYTES: usize = 16 << 10;
@@ -79,7 +79,8 @@ impl Served {
     async fn run(&mut self, stop: watch::Receiver<bool>) -> io::Result<()> {
         let (mut parser, mut unread, mut held) = (Parser::default(), None, 0);
         let ends = [stop, self.session.subscriber.closing()];
-        let mut stopped = std::pin::pin!(any_is_set(ends.clone()));
+        let (mut ended, mut filter) = (std::pin::pin!(any_is_set(ends.clone())), WakeFilter::new());
+        let mut stopped = std::future::poll_fn(|cx| filter.poll(cx, |cx| ended.as_mut().poll(cx)));
         let mut overdue = std::pin::pin!(async {
             any_is_set(ends.clone()).await;
             tokio::time::sleep(TRANSACTION_GRACE).await;
@@ -98,7 +99,7 @@ impl Served {
                     0 => return Ok(()),
                     count => count,
                 },
-                () = self.session.await_messages() => 0,
+                () = self.session.await_messages(), if self.session.subscriber.has_ever_subscribed() => 0,
             };
             self.session.api.statistics.input_bytes.inc_by(received as u64);
             self.deliver().await?;

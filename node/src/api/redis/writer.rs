@@ -1,7 +1,5 @@
 //! Writes replies as RESP2 or RESP3.
 
-use std::io::Write;
-
 use driftkv_core::redis::Frame;
 
 /// The version of RESP that a connection has chosen with `HELLO`.
@@ -55,6 +53,7 @@ fn line(out: &mut Vec<u8>, sign: u8, text: &[u8]) {
 }
 
 fn number(out: &mut Vec<u8>, sign: char, value: i64) {
-    // Writing to memory cannot fail.
-    let _ = write!(out, "{sign}{value}\r\n");
+    out.push(sign as u8);
+    out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
+    out.extend_from_slice(b"\r\n");
 }

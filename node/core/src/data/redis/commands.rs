@@ -258,8 +258,15 @@ impl Combine {
 
 /// The number that `text` spells in the only way that Redis accepts.
 pub fn integer(text: &[u8]) -> Option<i64> {
-    let is_plain = matches!(text, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]) && text.len() <= 20;
-    str::from_utf8(text).ok().filter(|_| is_plain)?.parse().ok()
+    let (sign, digits) = match text {
+        [b'0'] | [b'1'..=b'9', ..] => (1, text),
+        [b'-', digits @ ..] if matches!(digits, [b'1'..=b'9', ..]) => (-1, digits),
+        _ => return None,
+    };
+    let append = |number: i64, digit: &u8| {
+        number.checked_mul(10)?.checked_add(sign * i64::from(char::from(*digit).to_digit(10)?))
+    };
+    digits.iter().try_fold(0, append)
 }
 
 const NO_FLOAT: &str = "value is not a valid float";

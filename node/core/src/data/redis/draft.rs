@@ -162,11 +162,15 @@ impl Draft {
     }
 
     /// Begins a new generation with this value. To have no expiry is a choice too, which wins against older ones.
-    pub(super) fn replace(&mut self, Value { kind, fields, expires_ms }: Value) -> Result<(), Frame> {
+    pub(super) fn replace(
+        &mut self,
+        kind: Type,
+        fields: BTreeMap<Bytes, Bytes>,
+        expires_ms: Option<u64>,
+    ) -> Result<(), Frame> {
         let mut next = Draft::new(None, self.wall_ms, self.limits, self.has_rivals);
         next.may_be_large = self.may_be_large;
         next.clear();
-        let fields = fields.iter().map(|(name, field)| (name.clone(), field.clone())).collect();
         next.put(kind, fields).inspect_err(|_| self.interrupt = next.interrupt.take())?;
         if expires_ms.is_some() || !planted(Bug::SetChoosesNoExpiry) {
             next.expire(expires_ms);

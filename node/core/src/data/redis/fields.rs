@@ -32,6 +32,11 @@ impl Fields {
         Fields { by_name: fields.into_iter().collect(), by_score, bytes }
     }
 
+    /// Those of a string, which has one field without a name.
+    pub(super) fn of_string(text: Bytes) -> Fields {
+        Fields { bytes: text.len(), by_name: Ranked::of((Bytes::new(), text)), by_score: None }
+    }
+
     /// How many names there are.
     pub fn len(&self) -> usize {
         self.by_name.len()

@@ -176,6 +176,9 @@ proptest! {
     fn the_shortcuts_agree_with_the_view(states in states(), wall_ms in START_MS..1_200) {
         for state in &states {
             let view = View::of(state, wall_ms);
+            if let Some(short) = Plain::of(state).and_then(|plain| plain.view(wall_ms)) {
+                prop_assert_eq!(format!("{short:?}"), format!("{view:?}"));
+            }
             prop_assert_eq!(read(state, false, wall_ms), Snapshot { version: view.version(), value: view.value, wall_ms });
             for garbage_max in [1, 2, 32] {
                 let general = map::reapable_at(state, garbage_max).or(map::expiry(View::lasts_until_ms(state)));

@@ -14,7 +14,7 @@ use super::draft::{Draft, state_bytes};
 use super::generation::dot_hash;
 use super::horizon::{is_evicted, without_evicted};
 use super::{
-    Allowance, Command, Frame, Interpreter, Interrupt, Invocation, Outcome, Script, Snapshot, Type, Value, View,
+    Allowance, Command, Frame, Interpreter, Interrupt, Invocation, Outcome, Plain, Script, Snapshot, Type, Value, View,
     put_bytes,
 };
 
@@ -182,7 +182,8 @@ impl Step {
             Step::Restore { value: Some(value), .. } => {
                 // Merges can exceed the limits, so what they have made must be allowed to return.
                 draft.limits = context.limits.for_imports();
-                let restored = draft.replace(value.clone());
+                let fields = value.fields.iter().map(|(name, field)| (name.clone(), field.clone())).collect();
+                let restored = draft.replace(value.kind, fields, value.expires_ms);
                 draft.limits = context.limits;
                 restored.map_or_else(|error| error, |()| true.into())
             }
@@ -385,7 +386,9 @@ impl Transaction {
 
     /// Runs it on `before`. The expiry of its `author` is the default of the database.
     pub(crate) fn write(&self, before: &State, author: Author, context: Context) -> Result<Ran, Interrupt> {
-        let mut view = View::of(&without_evicted(before, context.horizon), author.wall_ms);
+        let shown = without_evicted(before, context.horizon);
+        let plain = Plain::of(&shown).and_then(|plain| plain.view(author.wall_ms));
+        let mut view = plain.unwrap_or_else(|| View::of(&shown, author.wall_ms));
         if !planted(Bug::BirthIgnoresHorizon) {
             view.time = view.time.max(context.horizon);
         }

@@ -65,9 +65,8 @@ impl BusyMaps {
     /// Begins to track a map that knows `old`. That lasts a little longer than the wait of an idle map, which needs no pause.
     pub(super) fn track(&mut self, key: &Key, old: Context, age: Time, reap_after_ms: u64) {
         if self.tracked.len() < TRACKED_MAX {
-            let key = key.detached();
             self.due.insert((age.plus(reap_after_ms).plus(reap_after_ms / 8), key.clone()));
-            self.tracked.insert(key, Tracked { old, written_at: Some(age), failures: 0 });
+            self.tracked.insert(key.clone(), Tracked { old, written_at: Some(age), failures: 0 });
         }
     }
 

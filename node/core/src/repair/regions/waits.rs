@@ -60,7 +60,7 @@ impl Waits {
             return reply(shared, token, Err(Failure::Overloaded { in_flight: shared.settings.in_flight_max }));
         }
         let (op, until) = (shared.outbox.new_op(Owner::Region).number, shared.deadline(shared.now(), wait.timeout_ms));
-        let mut wait = Wait { token, key: wait.key.detached(), holders, left, ask_at: Time(0), until };
+        let mut wait = Wait { token, key: wait.key.clone(), holders, left, ask_at: Time(0), until };
         wait.ask(shared, post, op);
         self.clients.insert(op, wait);
     }

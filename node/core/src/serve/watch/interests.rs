@@ -33,7 +33,7 @@ impl Interests {
             nodes.retain(|(node, until)| *node != from && *until > now);
             nodes.push(interest);
         } else if self.until.len() < KEYS_MAX {
-            self.until.insert(key.detached(), vec![interest]);
+            self.until.insert(key.clone(), vec![interest]);
         }
     }
 

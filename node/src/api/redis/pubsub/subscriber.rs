@@ -37,6 +37,11 @@ impl Subscriber {
         self.count(Kind::Channel) + self.count(Kind::Shard) > 0
     }
 
+    /// Whether its mailbox can have messages.
+    pub(in crate::api::redis) fn has_ever_subscribed(&self) -> bool {
+        self.registry.is_some()
+    }
+
     /// Becomes true when the connection has missed a message or lost its right, and must end.
     pub(in crate::api::redis) fn closing(&self) -> watch::Receiver<bool> {
         self.mailbox.closing()

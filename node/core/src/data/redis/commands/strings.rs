@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::expiry::{Unit, moment};
 use super::{NO_FLOAT, NO_NUMBER, first, number};
 use crate::data::redis::draft::Draft;
-use crate::data::redis::{Frame, Type, Value};
+use crate::data::redis::{Frame, Type};
 
 /// The options of `SET` and `GETEX`.
 #[derive(Default)]
@@ -129,7 +129,7 @@ fn set_with(draft: &mut Draft, command: &str, value: &Bytes, options: &Options) 
         draft.put(Type::String, fields)?;
     } else {
         let expires_ms = if keeps_expiry { draft.expires_ms() } else { expires_ms };
-        draft.replace(Value::new(Type::String, fields, expires_ms))?;
+        draft.replace(Type::String, fields, expires_ms)?;
     }
     Ok(old.unwrap_or(Frame::OK))
 }

@@ -101,7 +101,7 @@ impl Reaping {
             (NoteStep::Pause, None) => {
                 let role = Role::Follows { leader: region, op: note.op, has_drained: false };
                 self.compaction =
-                    Some(MapCompaction { role, ..MapCompaction::new(shared, note.key.detached(), Context::default()) });
+                    Some(MapCompaction { role, ..MapCompaction::new(shared, note.key.clone(), Context::default()) });
             }
             (NoteStep::Drained, Some(MapCompaction { role: Role::Leads(awaited), poll_at, .. })) => {
                 awaited.remove(&region);
