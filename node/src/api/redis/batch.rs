@@ -22,6 +22,8 @@ const BYTES_MAX: usize = 1 << 20;
 const REPLY_BYTES_MAX: usize = 32 << 20;
 /// How many transactions of a connection are with the engine at a time.
 const IN_FLIGHT_MAX: usize = 64;
+/// The memory for so many commands stays for the next batch.
+const CALLS_KEPT: usize = 4;
 /// A search among so many keys is cheaper than hashing them.
 const SEARCHED_MAX: usize = 16;
 /// The commands that remove fields or members, and need no allowance.
@@ -157,16 +159,20 @@ impl Batch {
     /// Only commands with keys need the `store`.
     pub(super) async fn run(&mut self, store: Option<Store<'_>>) -> (Vec<Frame>, Vec<ReplyReservation>) {
         let (mut done, reserved) = self.run_transactions(store).await;
-        let calls = std::mem::take(&mut self.calls);
+        let mut calls = std::mem::take(&mut self.calls);
         let reply = |(places, combine): (Vec<(usize, usize)>, Combine)| match self
             .fault_of(&done, places.iter().map(|(index, _)| *index))
         {
             Some(fault) => fault.into(),
             None => combine.reply(take_replies(&mut done, &places)),
         };
-        let replies: Vec<Frame> = calls.into_iter().map(reply).collect();
+        let replies: Vec<Frame> = calls.drain(..).map(reply).collect();
         let largest = replies.iter().map(Frame::size).max().unwrap_or(0);
-        *self = Batch { reply_bytes: largest.max(self.reply_bytes / 2), ..Batch::default() };
+        let mut transactions = std::mem::take(&mut self.transactions);
+        transactions.clear();
+        transactions.shrink_to(CALLS_KEPT);
+        calls.shrink_to(CALLS_KEPT);
+        *self = Batch { transactions, calls, reply_bytes: largest.max(self.reply_bytes / 2), ..Batch::default() };
         (replies, reserved)
     }
 
@@ -191,9 +197,14 @@ impl Batch {
     /// The stages after a fault do not run, and have no outcomes.
     async fn run_transactions(&self, store: Option<Store<'_>>) -> (Vec<Done>, Vec<ReplyReservation>) {
         let Some(store) = store else { return Default::default() };
-        let mut outcomes = Vec::with_capacity(self.transactions.len());
+        let (mut outcomes, mut reserved) = (Vec::with_capacity(self.transactions.len()), Vec::new());
+        let mut keep = |outcome: Result<(Vec<Frame>, ReplyReservation), Fault>| {
+            let (replies, held) = outcome?;
+            reserved.push(held);
+            Ok(replies)
+        };
         if let [(key, transaction)] = &self.transactions[..] {
-            outcomes.push(store.run(key, transaction).await);
+            outcomes.push(keep(store.run(key, transaction).await));
         } else {
             for stage in self.stages() {
                 let start = outcomes.len();
@@ -201,10 +212,11 @@ impl Batch {
                 for part in stage.chunks(16 * IN_FLIGHT_MAX) {
                     let runs: Vec<_> =
                         part.iter().map(|(key, transaction)| store.run_unless_stopping(key, transaction)).collect();
-                    outcomes.extend(match runs.len() {
+                    let ended: Vec<_> = match runs.len() {
                         ..=IN_FLIGHT_MAX => futures_util::future::join_all(runs).await,
                         _ => futures_util::stream::iter(runs).buffered(IN_FLIGHT_MAX).collect().await,
-                    });
+                    };
+                    outcomes.extend(ended.into_iter().map(&mut keep));
                 }
                 if outcomes.iter().skip(start).any(Result::is_err) {
                     break;
@@ -212,12 +224,7 @@ impl Batch {
             }
         }
         store.publish_messages().await;
-        let mut reserved = Vec::new();
-        let mut keep = |(replies, held): (Vec<Frame>, ReplyReservation)| {
-            reserved.push(held);
-            replies
-        };
-        (outcomes.into_iter().map(|outcome| outcome.map(&mut keep)).collect(), reserved)
+        (outcomes, reserved)
     }
 
     /// The first fault among these transactions. If another one has written, the command is applied in part.
@@ -232,6 +239,12 @@ impl Batch {
 }
 
 fn take_replies(done: &mut [Done], places: &[(usize, usize)]) -> Vec<Frame> {
+    if let [(index, 0)] = places
+        && let Some(Ok(only)) = done.get_mut(*index)
+        && only.len() == 1
+    {
+        return std::mem::take(only);
+    }
     let mut take = |(index, step): (usize, usize)| {
         Some(std::mem::replace(done.get_mut(index)?.as_mut().ok()?.get_mut(step)?, Frame::Nil))
     };
