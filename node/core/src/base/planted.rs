@@ -94,7 +94,8 @@ pub enum Bug {
     KnownItemsAdded, // A full patch adds items that the receiver knows already.
     CatchUpAsksOnlyOne, // A replica refuses all waiting patches if the node that it has asked goes away.
     CatchUpAsksWithoutLink, // A replica waits for a full patch from a node that has stopped.
-    JoinerGetsNoWholeHint, // A failed write of a large key stays only on the node that gives up its partition.
+    MissedMoveForgotten, // A failed write of a large key goes with a move, although another region has got it.
+    SuspectKeepsQuestion, // Patches wait for a full one from a sender that does not answer any more.
     OvertakenPatchUnrecorded, // A replica keeps no dedup record of a write that a full patch had covered already.
     LaggingReplicaHidesRetry, // A replica without news for a coordinator does not look for a put among its items.
     NoOtherMember, // A slice has only the names that its write touches.
@@ -370,7 +371,6 @@ pub enum Bug {
     HorizonEndsRound, // Each horizon cancels the open round of reaping.
     EvictedKeyGetsTombstone, // The delete of an evicted key stores a record behind the horizon.
     LeaverDropsSuccessorsHints, // A member that leaves keeps no hint for the node that takes its partition over.
-    LeaverDropsSharedHints, // A member that leaves keeps no hint of a put that it sends to other regions.
     OnlyHorizonsBeginSweeps, // A record that falls behind the horizon after the sweep stays.
     SweepMissesWrites, // A sweep knows only the births that the last one has read.
     TargetGoesWithRegion, // A smaller target comes into force when the region with the larger one is given up.

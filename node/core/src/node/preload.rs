@@ -112,17 +112,17 @@ pub(super) fn need_of(input: &Input, is_first: impl Fn(&Key) -> bool) -> Option<
         Wanted::News(_) | Wanted::Patch(_) => Need::Pages,
         Wanted::Names(_) => Need::Index,
     };
+    // Patches wait for that index too. Otherwise those of a busy map would always outdate it before it is finished.
+    let for_replica = |key: &Key| if key.kind().is_retriable() { Need::Requests } else { Need::Pages };
     match input {
         Input::Client { request: Request::Get(get), .. } => Some((get.key.clone(), for_read(&get.wanted))),
         Input::Client { request: Request::Put(put), .. } => {
             Some((put.key.clone(), if is_first(&put.key) { Need::Index } else { Need::Nothing }))
         }
         Input::Peer { envelope, .. } => match &envelope.message {
-            Message::Fetch(Fetch { key, wanted: Wanted::News(_), .. }) if key.kind().is_retriable() => {
-                Some((key.clone(), Need::Requests))
-            }
+            Message::Fetch(Fetch { key, wanted: Wanted::News(_), .. }) => Some((key.clone(), for_replica(key))),
             Message::Fetch(fetch) => Some((fetch.key.clone(), for_read(&fetch.wanted))),
-            Message::Replicate(copy) if Patch::is_one(&copy.state) => Some((copy.key.clone(), Need::Pages)),
+            Message::Replicate(copy) if Patch::is_one(&copy.state) => Some((copy.key.clone(), for_replica(&copy.key))),
             Message::Forward { put, .. } => {
                 let put = decode_forwarded_put(put.clone()).ok()?;
                 Some((put.key, if put.write.is_repair() { Need::Pages } else { Need::Index }))

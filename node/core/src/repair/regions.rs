@@ -59,6 +59,7 @@ use waits::Waits;
 pub(crate) struct Regions {
     partners: BTreeMap<RegionId, Partner>,
     upkeep: Upkeep,
+    pub(crate) missed_move: refill::MissedMove,
     greetings: Greetings,
     tokens: Tokens,
     gateway: Gateway,
@@ -86,6 +87,7 @@ impl Post {
 impl Regions {
     /// Reads the backlogs and full syncs of the partners that the layout names.
     pub(crate) fn load(&mut self, store: &dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
+        self.missed_move = refill::MissedMove::load(store)?;
         if shared.regions().is_none() {
             return Ok(());
         }
@@ -262,6 +264,7 @@ impl Regions {
         if shared.regions().is_none() {
             return;
         }
+        self.missed_move.make_up(store, shared);
         self.upkeep.secure_wants(&self.partners, shared);
         self.partners.values_mut().for_each(|partner| partner.refill(store, shared));
         self.gateway.finish_merges(shared, &mut self.post);

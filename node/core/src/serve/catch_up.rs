@@ -109,6 +109,15 @@ impl CatchUps {
     /// Keeps a patch until a full one has come. The record has this hash and this vector.
     fn wait(&mut self, shared: &mut Shared, mut waiting: Waiting, (known_hash, vector): (u64, Context)) {
         let (key, bytes) = (&waiting.replicate.key, WAITING_BYTES + waiting.replicate.state.len());
+        // A sender that stands still keeps its link, and would hold up the writes of the owner that has taken over.
+        let is_silent = |asked: &Waiting| asked.from != waiting.from && !shared.peers.is_reachable(asked.from);
+        let stuck = self
+            .by_key
+            .get(key)
+            .filter(|op| self.by_op.get(op).and_then(|it| it.waiting.first()).is_some_and(is_silent));
+        if let Some(op) = stuck.copied().filter(|_| !planted(Bug::SuspectKeepsQuestion)) {
+            self.give_up(shared, op);
+        }
         let running = self.by_key.get(key).copied();
         // The sender may have stopped since. A question without a link is lost, and later patches would wait for it.
         let is_linked = shared.peers.is_linked(waiting.from) || planted(Bug::CatchUpAsksWithoutLink);

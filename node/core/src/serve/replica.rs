@@ -264,11 +264,11 @@ fn refuses_hints_for_a_move(shared: &Shared, key: &Key, owner: Incarnation) -> b
     let partition = shared.partition_of(key);
     let joins = |slot: &Slot| slot.joiner().is_some_and(|joiner| joiner.node == shared.me());
     let leaves = shared.layout.as_ref().is_some_and(|layout| layout.duty(shared.me()) == Duty::Leave);
-    // It reports nothing while it has the partition. Without a hint, a failed put could then survive only in other regions.
-    let may_have_crossed = shared.is_shared(key) && shared.stores(partition) && !planted(Bug::LeaverDropsSharedHints);
-    // The same holds if a region is linked later, while the partition still moves to `owner`.
+    // It reports nothing while it has the partition. Without a hint, a failed put could then survive only in other
+    // regions, even in one that is linked while the partition still moves to `owner`.
     let hands_over =
         |slot: &Slot| matches!(slot, Slot::Joining(reader, to) if (*reader, to.node) == (shared.me(), owner));
-    let may_cross = shared.moving(partition).iter().any(hands_over) && !planted(Bug::LeaverDropsSuccessorsHints);
-    (leaves && !may_have_crossed && !may_cross) || shared.moving(partition).iter().any(joins)
+    let may_cross =
+        (shared.is_shared(key) && shared.stores(partition)) || shared.moving(partition).iter().any(hands_over);
+    (leaves && (!may_cross || planted(Bug::LeaverDropsSuccessorsHints))) || shared.moving(partition).iter().any(joins)
 }

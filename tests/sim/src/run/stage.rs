@@ -54,6 +54,8 @@ pub enum Set {
     Regions(&'static [(u32, u32)]),
     /// The same, but they evict and reclaim.
     Room(&'static [(u32, u32)]),
+    /// The same again, and their keys become large with their second name.
+    LargeRoom(&'static [(u32, u32)]),
 }
 
 /// A world with one map and one plain key. A Redis key or the plain key takes the place of the map in their scripts.
@@ -89,10 +91,13 @@ impl Stage {
             _ if serves_redis => Key::redis(BUCKET.as_bytes(), "k0"),
             _ => Key::map(BUCKET, "k0"),
         };
-        let options = Options { has_large_keys: options.has_large_keys || set == Set::Large, ..options };
+        let options = Options {
+            has_large_keys: options.has_large_keys || matches!(set, Set::Large | Set::LargeRoom(_)),
+            ..options
+        };
         let (world, (writer, shared)) = (begin(seed, shape, options), Default::default());
         let mut stage = Stage { world, map, plain, shared, shape, writer, token: 0 };
-        if let Set::Regions(sizes) | Set::Room(sizes) = set {
+        if let Set::Regions(sizes) | Set::Room(sizes) | Set::LargeRoom(sizes) = set {
             stage.start_regions(sizes);
         }
         stage.wait(300);
@@ -111,7 +116,8 @@ impl Stage {
             Set::Limited => config.limits = config.limits.with_names_max(Some(2)),
             Set::Led => (config.mode, config.sloppy) = (Mode::Leader, false),
             Set::PlainFive => (config.sloppy, config.limits.hint_bytes_max) = (false, 1),
-            Set::Three | Set::Large | Set::Four | Set::Usual | Set::PlainFour | Set::Regions(_) | Set::Room(_) => {}
+            Set::Three | Set::Large | Set::Four | Set::Usual | Set::PlainFour => {}
+            Set::Regions(_) | Set::Room(_) | Set::LargeRoom(_) => {}
         }
         let maps = MapTuning {
             reap_after_ms: REAP_AFTER_MS,
@@ -130,7 +136,9 @@ impl Stage {
             Set::PlainFour => plain,
             Set::PlainFive => Tuning { reaps: false, ..plain },
             Set::Regions(_) => Tuning { tree_interval_ms: 300, regions: Some(regions::SCRIPTED), ..plain },
-            Set::Room(_) => Tuning { makes_room: true, ..Stage::shape(Set::Regions(&[]), serves_redis).tuning },
+            Set::Room(_) | Set::LargeRoom(_) => {
+                Tuning { makes_room: true, ..Stage::shape(Set::Regions(&[]), serves_redis).tuning }
+            }
             _ => Tuning { maps: Some(maps), ..plain },
         };
         Shape { config, tuning, keys: 1, is_leader_mode: set == Set::Led, ..usual }

@@ -1,5 +1,5 @@
 //! Offers all shared keys to a region again when its old confirmations no longer count. That is so when it has declared
-//! a member lost, and when either side asks for it.
+//! a member lost, when a move may have dropped a write, and when either side asks for it.
 //!
 //! Each greeting repeats these reasons as numbers that only grow, and surveys take them to all members. So no
 //! restart and no cut loses one. A layout does not say whether a lost member had the last copy of anything, so every
@@ -7,6 +7,7 @@
 //!
 //! Invariant: a node begins its full syncs in the commit in which it learns of their reason.
 
+use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use super::backlog::clock;
@@ -16,12 +17,44 @@ use crate::base::feature::Feature;
 use crate::base::id::RegionId;
 use crate::base::planted::{Bug, planted};
 use crate::base::recent::Recent;
-use crate::base::store::Store;
+use crate::base::store::{Space, Store, StoreError};
 use crate::placement::layout::Layout;
 use crate::shared::Shared;
 use crate::shared::effect::AdminReply;
 use crate::shared::learned::{Refill, RegionFacts};
 use crate::shared::message::{Progress, SyncReasons};
+
+const MISSED_MOVE: &[u8] = b"missed_move";
+
+/// Whether a node that takes a partition over from this one has missed a write of which there is no hint. If that write
+/// has failed and has crossed, only the other regions have it after the move.
+#[derive(Debug, Default)]
+pub(crate) struct MissedMove(bool);
+
+impl MissedMove {
+    pub(super) fn load(store: &dyn Store) -> Result<MissedMove, StoreError> {
+        Ok(MissedMove(store.get(Space::Meta, MISSED_MOVE)?.is_some()))
+    }
+
+    pub(crate) fn note(&mut self, store: &mut dyn Store) {
+        if !planted(Bug::MissedMoveForgotten) && !std::mem::replace(&mut self.0, true) {
+            store.put(Space::Meta, Bytes::from_static(MISSED_MOVE), Bytes::from_static(&[1]));
+        }
+    }
+
+    /// Asks for full syncs once this node takes part in no move. Until then it would say that this region has the write.
+    pub(super) fn make_up(&mut self, store: &mut dyn Store, shared: &mut Shared) {
+        let Some(layout) = shared.layout.as_ref().filter(|_| self.0) else { return };
+        if layout.rows().flat_map(|(_, row)| row).any(|slot| slot.is_moving() && slot.names(shared.me())) {
+            return;
+        }
+        for region in Vec::from_iter(layout.regions.partners().map(|(_, region)| region)) {
+            ask(shared, region);
+        }
+        self.0 = false;
+        store.delete(Space::Meta, Bytes::from_static(MISSED_MOVE));
+    }
+}
 
 /// An operator wants full syncs with the region `name`.
 pub(crate) fn on_request(shared: &mut Shared, name: &str) -> AdminReply {

@@ -348,7 +348,7 @@ impl Node {
     fn end_fetch(&mut self, id: u64) -> Option<Box<FetchOp>> {
         self.answered.remove(&id);
         self.shared.timers.remove(Owner::Fetch.op(id));
-        self.fetches.remove(&id)
+        self.fetches.remove(&id).inspect(|op| self.read_batches.joined_count -= op.joined_count())
     }
 
     fn begin_put(&mut self, store: &mut dyn Store, mut op: FetchOp) -> Result<(), StoreError> {

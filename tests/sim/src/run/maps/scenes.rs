@@ -95,8 +95,8 @@ scenes! {
     a_full_patch_overtakes_an_update: Large,
     only_a_lagging_replica_shows_the_retry: Large,
     the_source_of_a_full_patch_stops: Large,
-    a_write_of_a_large_key_misses_the_successor_of_its_coordinator: Large,
-    a_write_at_a_leaving_member_misses_its_successor: Large,
+    the_source_of_a_full_patch_stands_still: Large,
+    a_write_at_a_leaving_member_misses_its_successor: Three,
     a_patch_arrives_after_its_sender_has_stopped: Large,
 }
 
@@ -370,6 +370,28 @@ fn the_source_of_a_full_patch_stops(stage: &mut Stage) {
     stage.world.start(source);
 }
 
+/// Its links stay, so only its silence shows that the question will get no answer.
+fn the_source_of_a_full_patch_stands_still(stage: &mut Stage) {
+    make_large(stage);
+    let row = stage.world.facts().layout.row(stage.map.partition(PARTITIONS));
+    let [source, writer, replica] = Vec::from_iter(row.iter().map(|slot| index(slot.owner())))[..] else { return };
+    stage.world.lose(replica, is_state);
+    stage.change(source, Wish::Put);
+    stage.world.heal();
+    stage.world.lose(replica, |message| matches!(message, Message::Replicate(it) if it.op == 0));
+    stage.world.lose(source, |message| matches!(message, Message::Fetch(_)));
+    stage.change(source, Wish::Put);
+    stage.world.pause(source);
+    for node in [writer, replica] {
+        let put = stage.put();
+        stage.post(node, &Put { w: 3, ..put });
+    }
+    stage.wait(200);
+    let update = stage.update(&[(1, Wish::Put)]);
+    stage.write(writer, &Put { w: 2, timeout_ms: 100, ..update });
+    stage.world.resume(source);
+}
+
 /// The replica has missed the patch before it, so this one does not fit.
 fn a_patch_arrives_after_its_sender_has_stopped(stage: &mut Stage) {
     make_large(stage);
@@ -385,23 +407,17 @@ fn a_patch_arrives_after_its_sender_has_stopped(stage: &mut Stage) {
     stage.expect(Invariant::EveryRequestEnds, late.is_some(), "the replica is sent a patch");
     late.into_iter().for_each(|patch| stage.world.deliver_again(patch));
     stage.wait(5);
+    stage.world.start(source);
+    stage.wait(100);
     stage.world.heal();
     let update = stage.update(&[(1, Wish::Put)]);
-    stage.write(writer, &Put { w: 2, timeout_ms: 100, ..update });
-    stage.world.start(source);
-}
-
-fn a_write_of_a_large_key_misses_the_successor_of_its_coordinator(stage: &mut Stage) {
-    miss_the_successor(stage, Vec::new());
+    stage.write(writer, &Put { w: 3, timeout_ms: 100, ..update });
 }
 
 /// No region shares the key yet. One that is linked during the move would get a write that this cluster then drops.
 fn a_write_at_a_leaving_member_misses_its_successor(stage: &mut Stage) {
-    miss_the_successor(stage, vec![Edit { incarnation: incarnation(2), duty: Some(Duty::Leave), ..Edit::default() }]);
-}
-
-fn miss_the_successor(stage: &mut Stage, edits: Vec<Edit>) {
-    make_large(stage);
+    let edits = vec![Edit { incarnation: incarnation(2), duty: Some(Duty::Leave), ..Edit::default() }];
+    stage.change(0, Wish::Put);
     let newcomer = stage.world.add_machine();
     stage.wait(100);
     let newcomers = vec![Member { capacity: 10, ..member(newcomer) }];

@@ -32,6 +32,7 @@ scenes! {
     a_cache_has_a_node_whose_clock_is_a_year_ahead: Room(THREE),
     all_clocks_go_back_behind_the_horizon: Room(ONE),
     a_put_fails_at_a_leaving_member_and_crosses: Room((2, 1), ONE),
+    a_write_of_a_large_key_fails_at_a_leaving_member_and_crosses: LargeRoom((2, 1), ONE),
     a_key_is_deleted_that_only_other_owners_have_not_swept: Room(THREE),
     horizons_come_more_often_than_a_round_of_reaping_ends: Room(THREE),
     reaping_takes_the_newest_birth_after_the_sweep: Room(THREE, ONE),
@@ -198,6 +199,16 @@ fn reaping_takes_the_newest_birth_after_the_sweep(stage: &mut Stage) {
 
 /// The joiner has copied the partitions before these puts, so only hints can bring them there.
 fn a_put_fails_at_a_leaving_member_and_crosses(stage: &mut Stage) {
+    fail_at_a_leaving_member(stage, "SET value");
+}
+
+/// Such writes leave no hints, so only the other region can bring them to the joiner.
+fn a_write_of_a_large_key_fails_at_a_leaving_member_and_crosses(stage: &mut Stage) {
+    run(stage, 0, 0, "HSET a first b first");
+    fail_at_a_leaving_member(stage, "HSET a second b second");
+}
+
+fn fail_at_a_leaving_member(stage: &mut Stage, text: &str) {
     let leave = layout::Edit { incarnation: incarnation(0), duty: Some(Duty::Leave), ..Default::default() };
     stage.world.propose(0, leave.into());
     stage.wait_until("the move begins", |stage| stage.world.layout(0).rows().any(|(_, row)| row[0].is_moving()));
@@ -206,7 +217,7 @@ fn a_put_fails_at_a_leaving_member_and_crosses(stage: &mut Stage) {
     });
     stage.wait(1_000);
     for number in 0..2 * KEYS {
-        stage.send(0, &Put::of_transaction(key(number), &transaction("SET value"), RequestId(stage.token.into())));
+        stage.send(0, &Put::of_transaction(key(number), &transaction(text), RequestId(stage.token.into())));
     }
     stage.wait(1_000);
     stage.world.heal();

@@ -49,6 +49,8 @@ const HEDGE_DELAYS_MIN: u64 = 10;
 pub(crate) struct ReadBatches {
     /// Whether the cluster has no leader, and all its members know these messages.
     pub(crate) is_available: bool,
+    /// How many transactions share the read of another one (`join`).
+    pub(super) joined_count: usize,
     open: Batch,
     /// What the open batch will ask each owner.
     questions: BTreeMap<Incarnation, Vec<BatchQuestion>>,
@@ -222,8 +224,9 @@ impl ReadBatches {
         }
     }
 
+    /// How many reads are under way that are no operation of their own.
     pub(crate) fn count(&self) -> usize {
-        self.count
+        self.count + self.joined_count
     }
 
     /// The reads that are under way.

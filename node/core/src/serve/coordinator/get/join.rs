@@ -50,6 +50,13 @@ fn is_same_read(first: &PutStart, next: &PutStart) -> bool {
         && may_share(first)
 }
 
+impl FetchOp {
+    /// How many transactions have joined it.
+    pub(super) fn joined_count(&self) -> usize {
+        if let Reader::Put(start) = &self.reader { start.joined.len() } else { 0 }
+    }
+}
+
 impl PutStart {
     /// This put and those that have joined its read, in the order of their arrival.
     pub(super) fn with_joined(mut self) -> impl Iterator<Item = PutStart> {

@@ -145,6 +145,7 @@ impl Node {
             })?,
             Next::Alone(read) | Next::Restart(read) => {
                 let read = join(&self.shared, &mut self.fetches, self.read_batches.first_op(), read);
+                self.read_batches.joined_count += usize::from(read.is_none());
                 read.map_or(Ok(()), |read| self.fetch(store, read))?
             }
         }

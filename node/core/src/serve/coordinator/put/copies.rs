@@ -103,14 +103,13 @@ impl PutOp {
         is_needed && self.whole.is_some()
     }
 
-    /// Whether `target` takes over this node's copy, and the put fails without it. The move could then drop the only
-    /// copy of a write that another region has got. Anti-entropy would come too late, so even a large key needs a hint.
+    /// Whether another region may get a write that `target` has missed, and that a move then drops from this node.
     fn may_go_with_move(&self, shared: &Shared, target: Incarnation) -> bool {
-        let here = self.is_local_pending.then_some((shared.me(), self.stands_for));
-        shared.moving(self.partition).iter().any(|slot| slot.names(shared.me()) && slot.names(target))
-            && !self.has_replied
-            && !self.quorum.is_reached_with(self.waiting.hopeful().chain(here))
-            && !planted(Bug::JoinerGetsNoWholeHint)
+        let takes_over = shared.moving(self.partition).iter().any(|slot| slot.names(shared.me()) && slot.names(target));
+        match self.copy.is_patch() {
+            true => takes_over || !shared.stores(self.partition),
+            false => takes_over && shared.is_shared(&self.key),
+        }
     }
 
     /// The state for which it collects copies.
@@ -293,11 +292,15 @@ impl Node {
         if target == self.shared.me() {
             return Ok(());
         }
-        if op.copy.is_patch() && !op.may_go_with_move(&self.shared, target) {
-            self.antientropy.mark_dirty(op.partition);
-        } else if self.keep_hint(store, target, &op.key, &op.copy.state())?.is_err() {
+        if !op.copy.is_patch() {
+            if self.keep_hint(store, target, &op.key, &op.copy.state())?.is_ok() {
+                return Ok(());
+            }
             self.shared.outbox.observe(Event::HintDropped(target));
-            self.antientropy.mark_dirty(op.partition);
+        }
+        self.antientropy.mark_dirty(op.partition);
+        if op.may_go_with_move(&self.shared, target) {
+            self.regions.missed_move.note(store);
         }
         Ok(())
     }
