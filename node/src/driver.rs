@@ -362,11 +362,7 @@ impl Handle {
     /// Hands over any other job, and waits for a place in the queue. Returns false if the engine
     /// has ended.
     pub async fn send(&self, job: Job) -> bool {
-        match self.jobs.try_reserve() {
-            Ok(place) => place.send(job),
-            Err(_) => return self.jobs.send(job).await.is_ok(),
-        }
-        true
+        self.jobs.send(job).await.is_ok()
     }
 
     /// The metrics that this node records.
